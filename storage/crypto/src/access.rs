@@ -5,6 +5,9 @@
 //! ```
 //! The cluster keeps the secret's hash, under the principal and the number. The secret is 32 random bytes, so a plain SHA-256 of it can be
 //! shown to anybody: there is nothing to guess. Whoever makes a token makes it on their own machine, and it is shown there once.
+//!
+//! Links and sessions of the console are tokens with another beginning ([`TokenKind`]). Their hash covers the beginning, so that nobody can
+//! pass one kind off as another.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,7 +18,31 @@ use zeroize::Zeroizing;
 use crate::hex;
 use crate::random::{self, RandomError};
 
-const BEGINNING: &str = "zyt_";
+/// What a token is for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub enum TokenKind {
+    /// For a program.
+    Program,
+    /// A link to the console, which can only be exchanged for a session.
+    Link,
+    /// A session of somebody who has a certificate.
+    Session,
+    /// A session of somebody whom an `OpenID` provider has named.
+    OpenId,
+}
+
+impl TokenKind {
+    const ALL: [Self; 4] = [Self::Program, Self::Link, Self::Session, Self::OpenId];
+
+    fn beginning(self) -> &'static str {
+        match self {
+            Self::Program => "zyt_",
+            Self::Link => "zyl_",
+            Self::Session => "zys_",
+            Self::OpenId => "zyo_",
+        }
+    }
+}
 
 /// What a program shows instead of a certificate.
 #[derive(Clone)]
@@ -24,6 +51,8 @@ pub struct AccessToken {
     pub principal: u64,
     /// Its number among theirs.
     pub number: u64,
+    /// What it is for.
+    pub kind: TokenKind,
     secret: Zeroizing<[u8; 32]>,
 }
 
@@ -39,13 +68,14 @@ impl AccessToken {
     /// The system gave no random bytes.
     pub fn generate(principal: u64) -> Result<Self, RandomError> {
         let number = u64::from_be_bytes(random::bytes()?);
-        Ok(Self { principal, number, secret: Zeroizing::new(random::bytes()?) })
+        Ok(Self { principal, number, kind: TokenKind::Program, secret: Zeroizing::new(random::bytes()?) })
     }
 
     /// What the cluster keeps of the secret.
     #[must_use]
     pub fn hash(&self) -> [u8; 32] {
-        Sha256::digest(self.secret.as_slice()).into()
+        let kind = if self.kind == TokenKind::Program { "" } else { self.kind.beginning() };
+        Sha256::digest(Zeroizing::new([kind.as_bytes(), self.secret.as_slice()].concat()).as_slice()).into()
     }
 }
 
@@ -63,7 +93,7 @@ impl fmt::Debug for AccessToken {
 impl fmt::Display for AccessToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let secret = Zeroizing::new(hex::encode(self.secret.as_slice()));
-        write!(f, "{BEGINNING}{:016x}{:016x}{}", self.principal, self.number, *secret)
+        write!(f, "{}{:016x}{:016x}{}", self.kind.beginning(), self.principal, self.number, *secret)
     }
 }
 
@@ -71,18 +101,26 @@ impl FromStr for AccessToken {
     type Err = AccessTokenError;
 
     fn from_str(text: &str) -> Result<Self, AccessTokenError> {
-        let digits = text.strip_prefix(BEGINNING).ok_or(AccessTokenError)?;
+        let parts = |kind: TokenKind| Some((kind, text.strip_prefix(kind.beginning())?));
+        let (kind, digits) = TokenKind::ALL.into_iter().find_map(parts).ok_or(AccessTokenError)?;
         let bytes: Zeroizing<[u8; 48]> = Zeroizing::new(hex::decode(digits).ok_or(AccessTokenError)?);
         let number = |at: usize| bytes[at..at + 8].iter().fold(0, |number: u64, byte| number << 8 | u64::from(*byte));
         let mut secret = Zeroizing::new([0; 32]);
         secret.copy_from_slice(&bytes[16..]);
-        Ok(Self { principal: number(0), number: number(8), secret })
+        Ok(Self { principal: number(0), number: number(8), kind, secret })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_token_with_another_beginning_is_another_token() {
+        let shown = AccessToken::generate(77).unwrap().to_string();
+        let hash = |kind: TokenKind| shown.replace("zyt_", kind.beginning()).parse::<AccessToken>().unwrap().hash();
+        assert_eq!(std::collections::BTreeSet::from(TokenKind::ALL.map(hash)).len(), TokenKind::ALL.len());
+    }
 
     #[test]
     fn a_token_is_read_as_it_was_shown_and_debugging_tells_no_secret() {

@@ -43,7 +43,7 @@ pub mod key_store;
 pub mod local;
 pub mod tls;
 
-pub use access::{AccessToken, AccessTokenError};
+pub use access::{AccessToken, AccessTokenError, TokenKind};
 pub use envelope::{Lineage, OpenError, Opened, PLAINTEXT_BYTES_MAX, SealError, key_id_of, open, seal};
 pub use holder::{Holder, holder_in, holder_of};
 pub use identity::{Identity, IdentityError, Role, identity_of};
