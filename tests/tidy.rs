@@ -33,8 +33,10 @@ const EDGES: &[(&str, &[&str])] = &[
             "zyflow-api",
             "zyflow-checkout",
             "zyflow-checkouts",
+            "zyflow-web",
         ],
     ),
+    ("zyflow-web", &["zyflow-machine", "zyflow-crypto", "zyflow-api", "zyflow-client"]),
     ("zyflow-tests", &["*"]),
     ("zyflow-jepsen", &["*"]),
 ];

@@ -10,7 +10,7 @@ use std::error::Error;
 use std::io;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
-use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Status};
 use tower::service_fn;
@@ -49,6 +49,16 @@ pub(crate) fn channel(address: &str, connector: &Connector, rests: bool) -> Resu
         let (connector, address) = (connector.clone(), address.clone());
         async move { connector.connect(&address, None).await.map(TokioIo::new) }
     })))
+}
+
+/// A channel to a node in this process; `connect` is called for each new connection.
+pub(crate) fn in_process(connect: impl Fn() -> DuplexStream + Send + 'static) -> Channel {
+    Endpoint::from_static("http://localhost")
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
+        .connect_with_connector_lazy(service_fn(move |_: Uri| {
+            std::future::ready(io::Result::Ok(TokioIo::new(connect())))
+        }))
 }
 
 /// A channel to a node that lets others join, known by the hash of its CA, and who it is. It is connected already, and isn't again: for

@@ -21,6 +21,7 @@ mod claim;
 mod cluster;
 mod compare;
 mod conflict;
+mod console;
 mod context;
 mod create;
 mod debug;
@@ -29,6 +30,7 @@ mod dev;
 mod diff;
 mod expect;
 mod forget;
+mod hosted;
 mod import;
 mod invite;
 mod join;
@@ -59,6 +61,7 @@ mod verify;
 
 pub use args::{Cli, Format, Global};
 pub use context::Context;
+pub use hosted::{Hosted, Rows};
 pub use report::{Failure, Output, Report};
 
 use crate::code::Code;
@@ -132,6 +135,8 @@ async fn command(context: &Context, command: Command) -> Result<Report, Failure>
         Command::Demo(args) => demo::run(context, args).await,
         Command::Status => admin::status(context).await,
         Command::Doctor => admin::doctor(context).await,
+        Command::Console => console::link(context).await,
+        Command::Login(args) => console::login(context, args).await,
         Command::Key(command) => key::run(context, command).await,
         Command::Invite(args) => invite::invite(context, args).await,
         Command::Join(args) => invite::accept_link(context, args).await,

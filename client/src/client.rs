@@ -9,7 +9,7 @@
 //! session (a second one merely expires). Everything else fails at the first doubt. A script changes nothing, but it may be what ended the
 //! node that it was sent to: tried on the next, and the next, it could take the quorum. So one that a node has begun to run is not repeated.
 
-use crate::channel::{channel, status_error, was_sent};
+use crate::channel::{channel, in_process, status_error, was_sent};
 use crate::error::ClientError;
 use crate::pipeline::Pipeline;
 use crate::profile::Profile;
@@ -19,6 +19,7 @@ use std::num::NonZeroUsize;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
+use tokio::io::DuplexStream;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status};
@@ -63,6 +64,12 @@ enum Trying {
 #[derive(Clone)]
 pub struct Client {
     shared: Arc<Shared>,
+}
+
+impl std::fmt::Debug for Client {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Client").field("cluster", &self.shared.cluster).finish_non_exhaustive()
+    }
 }
 
 struct Shared {
@@ -139,6 +146,26 @@ impl Client {
         let nodes = profile.endpoints.iter().map(node).collect::<Result<_, ClientError>>()?;
         let (cluster, preferred) = (profile.cluster.clone(), AtomicUsize::new(0));
         Ok(Self { shared: Arc::new(Shared { cluster, nodes, preferred, known: Mutex::default() }) })
+    }
+
+    /// A client of a node in this process. The node knows who is at the other end of what `connect` gives.
+    pub fn in_process(cluster: &str, connect: impl Fn() -> DuplexStream + Send + 'static) -> Self {
+        Self::of_one(cluster, "this node", in_process(connect))
+    }
+
+    /// A client of one node, for a program that has loaded its certificate already.
+    ///
+    /// # Errors
+    /// Where `address` is none.
+    pub fn with_connector(cluster: &str, address: &str, connector: &Connector) -> Result<Self, ClientError> {
+        Ok(Self::of_one(cluster, address, channel(address, connector, false)?))
+    }
+
+    fn of_one(cluster: &str, address: &str, channel: Channel) -> Self {
+        let connections = vec![Connection { channel, pipeline: Mutex::default() }];
+        let nodes = vec![Node { address: address.to_owned(), connections, heard: Mutex::default() }];
+        let (cluster, preferred) = (cluster.to_owned(), AtomicUsize::new(0));
+        Self { shared: Arc::new(Shared { cluster, nodes, preferred, known: Mutex::default() }) }
     }
 
     /// The cluster's name.

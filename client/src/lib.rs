@@ -38,6 +38,7 @@ pub mod renewal;
 pub mod replay;
 pub mod service;
 pub mod session;
+pub mod url;
 pub mod watch;
 
 mod channel;

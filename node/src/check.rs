@@ -23,6 +23,10 @@ pub fn look(config: &Config) -> Result<Vec<String>, String> {
     if let Some(join) = &config.join {
         files.push(("join.ca_key", &join.ca_key));
     }
+    files.extend(config.console.cert.as_deref().map(|file| ("console.cert", file)));
+    files.extend(config.console.key.as_deref().map(|file| ("console.key", file)));
+    let secret = config.console.oidc.as_ref().and_then(|oidc| oidc.client_secret_file.as_deref());
+    files.extend(secret.map(|file| ("console.oidc.client_secret_file", file)));
     let unreadable = files.into_iter().filter_map(|(key, path)| {
         let error = File::open(path).err()?;
         Some(format!("{key}: {} can't be read by the user that runs this: {error}", path.display()))

@@ -4,6 +4,10 @@
 //! and `ZYFLOW_*` variables over the file are applied by `main`. `deploy/zyflowd.example.toml` shows every key; a test keeps
 //! its optional keys equal to the defaults here.
 
+mod console;
+
+pub use console::{Console, Oidc};
+
 use serde::{Deserialize, Deserializer, de::Error as _};
 use std::fmt;
 use std::net::SocketAddr;
@@ -25,6 +29,9 @@ pub struct Config {
     pub api: Endpoint,
     /// The port of metrics and health.
     pub http: Http,
+    /// The web console, and MCP over HTTP.
+    #[serde(default)]
+    pub console: Console,
     /// What is logged.
     #[serde(default)]
     pub log: Log,
@@ -150,11 +157,47 @@ pub struct Digest {
 }
 
 /// Who is told what.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Notify {
-    /// An `http://` or `https://` address that is told of open conflicts; empty = nobody.
+    /// An `http://` or `https://` address that is told of `events`; empty = nobody.
     pub webhook: String,
+    /// What the receiver reads.
+    pub format: NotifyFormat,
+    /// What it is told of.
+    pub events: Vec<NotifyEvent>,
+}
+
+impl Default for Notify {
+    fn default() -> Self {
+        Self { webhook: String::new(), format: NotifyFormat::Json, events: vec![NotifyEvent::Conflict] }
+    }
+}
+
+/// What the receiver of a webhook reads.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum NotifyFormat {
+    /// An object with ids and names, for programs.
+    Json,
+    /// `text`: Slack, Mattermost, Rocket.Chat and Google Chat.
+    Slack,
+    /// `content`.
+    Discord,
+    /// An Adaptive Card.
+    Teams,
+}
+
+/// What a webhook can be told of.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum NotifyEvent {
+    /// A conflict waits for somebody.
+    Conflict,
+    /// A comment names somebody with `@`.
+    Mention,
+    /// The claim on an open task has run out.
+    ClaimEnded,
 }
 
 /// Folders on this machine.
@@ -207,7 +250,7 @@ pub struct Endpoint {
     pub advertise: String,
 }
 
-/// The port of metrics and health. It shows no contents, and has no TLS: keep it on loopback or a private network.
+/// The port of metrics and health. It shows contents only to this machine, and has no TLS: keep it on loopback or a private network.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Http {
@@ -415,7 +458,7 @@ impl Config {
         let files = [&mut config.node.data].into_iter().chain(key_file).chain(vault);
         let certificates = [&mut config.tls.ca, &mut config.tls.cert, &mut config.tls.key];
         let authority = config.join.iter_mut().map(|join| &mut join.ca_key);
-        for file in files.into_iter().chain(certificates).chain(authority) {
+        for file in files.into_iter().chain(certificates).chain(authority).chain(config.console.files()) {
             *file = folder.join(&*file);
         }
         let settled = config.checkouts.settle(folder).and_then(|()| config.check());
@@ -437,6 +480,7 @@ impl Config {
         if let Some(vault) = &self.vault {
             vault.check()?;
         }
+        self.console.check()?;
         let advertised = [("peer.advertise", &self.peer.advertise), ("api.advertise", &self.api.advertise)];
         let join = self.join.iter().map(|join| ("join.advertise", &join.advertise));
         for (key, advertise) in advertised.into_iter().chain(join) {
@@ -469,9 +513,10 @@ impl Config {
         }
         let mut ports = vec![self.peer.listen, self.api.listen, self.http.listen];
         ports.extend(self.join.iter().map(|join| join.listen));
+        ports.extend(self.console.listen);
         ports.sort_unstable();
         if ports.windows(2).any(|pair| pair[0] == pair[1]) {
-            return Err(("api.listen", "peer, api, http and join need an address each".to_owned()));
+            return Err(("api.listen", "peer, api, http, join and console need an address each".to_owned()));
         }
         Ok(())
     }
@@ -517,6 +562,7 @@ mod tests {
             (example.log, example.limits, example.digest, example.checkouts),
             (Log::default(), Limits::default(), Digest::default(), Checkouts::default())
         );
+        assert_eq!((example.notify, example.console), (Notify::default(), Console::default()));
     }
 
     #[test]
@@ -541,6 +587,10 @@ mod tests {
         let cases = [
             ("[node]", "[node]\ncolour = 1", "unknown field `colour`"),
             ("id = 1", "id = 0", "node.id: ids begin at 1"),
+            ("# url = \"https:", "url = \"http:", "without https only on this machine"),
+            ("# url = \"https://tasks.example.com", "url = \"https://example.com/tasks", "without a path"),
+            ("# listen = \"0.0.0.0:7443", "listen = \"0.0.0.0:7443", "console.url: write the address"),
+            ("# cert = ", "cert = ", "console.cert: give"),
             ("id = 1", "", "missing field `id`"),
             ("\"127.0.0.1:7101\"", "\"localhost\"", "invalid socket address"),
             ("advertise = \"127.0.0.1:7201\"", "advertise = \"nowhere\"", "api.advertise: `nowhere` is not HOST:PORT"),

@@ -1,15 +1,15 @@
-//! The plain HTTP port: `/metrics`, `/healthz`, `/readyz`. It shows no contents of any project and takes no input. Where the configuration says
+//! The plain HTTP port: `/metrics`, `/healthz`, `/readyz`. They show no contents of any project and take no input. Where the configuration says
 //! so, metrics take a token as well.
 //!
 //! `/healthz` says whether the process should be restarted: once a part of it has failed for good. `/readyz` says whether it should be sent
 //! requests: not while it has heard of no majority behind a leader for an election timeout. Neither asks other nodes, so a slow peer never makes this node look ill.
 
+pub(crate) mod port;
+
 use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use axum::{Router, extract::State, routing::get};
 use std::sync::Arc;
-use tokio::net::TcpListener;
-use tokio::sync::watch;
 
 /// What the port answers from.
 pub trait Probe: Send + Sync + 'static {
@@ -23,25 +23,13 @@ pub trait Probe: Send + Sync + 'static {
     fn unready(&self) -> Option<String>;
 }
 
-/// Serves the port until `shutdown` turns true.
-///
-/// # Errors
-/// Where the listener fails.
-pub async fn serve(
-    listener: TcpListener,
-    probe: Arc<dyn Probe>,
-    mut shutdown: watch::Receiver<bool>,
-) -> std::io::Result<()> {
-    let router = Router::new()
+/// The three paths.
+pub fn router(probe: Arc<dyn Probe>) -> Router {
+    Router::new()
         .route("/metrics", get(metrics))
         .route("/healthz", get(healthy))
         .route("/readyz", get(ready))
-        .with_state(probe);
-    let stopped = async move {
-        // An error means that the sender is gone, which is a stop too.
-        let _ = shutdown.wait_for(|stop| *stop).await;
-    };
-    axum::serve(listener, router).with_graceful_shutdown(stopped).await
+        .with_state(probe)
 }
 
 async fn metrics(State(probe): State<Arc<dyn Probe>>, headers: HeaderMap) -> Response {

@@ -2,7 +2,7 @@
 //!
 //! [`config`] is read once, [`run`] wires everything and stops it again. [`services`] translate between the wire and the
 //! handles of consensus and tables; [`checkouts`] keeps the working copies on this machine, each of which sees the cluster
-//! through a [`cluster::NodeCluster`]; [`rights`] says who may do what, [`roots`] which folders everybody may bind. [`cache`] keeps answers. `feeds` tells workstations what happens in their projects. [`webhook`] tells a webhook of conflicts, [`audit`] compares
+//! through a [`cluster::NodeCluster`]; [`rights`] says who may do what, [`roots`] which folders everybody may bind. [`cache`] keeps answers. `feeds` tells workstations what happens in their projects. [`webhook`] tells a webhook of conflicts, mentions and claims, `console` connects the web console, [`audit`] compares
 //! digests with the other nodes. [`backup`] verifies and restores backups while no node runs. [`http`], [`metrics`] and [`telemetry`] show how it is doing.
 //!
 //! Nothing is decided here: not the order of changes (raft), not what a command does (machine), not what an edit means (spec).
@@ -15,6 +15,7 @@ pub mod check;
 pub mod checkouts;
 pub mod cluster;
 pub mod config;
+mod console;
 mod feeds;
 pub mod forget;
 pub mod http;

@@ -16,6 +16,7 @@ pub mod allowed;
 pub mod calls;
 pub(crate) mod commands;
 pub(crate) mod door;
+pub(crate) mod sessions;
 mod until;
 
 use std::collections::HashMap;
@@ -28,7 +29,7 @@ use tokio::time::Instant;
 use tonic::Request;
 use zyflow_api::ApiError;
 use zyflow_api::v1::ErrorCode;
-use zyflow_crypto::{AccessToken, Holder, Role as Certificate};
+use zyflow_crypto::{AccessToken, Holder, Role as Certificate, TokenKind};
 use zyflow_machine::id::{ClusterTime, RecordId, Revision};
 use zyflow_machine::record::{Principal, Record, Role};
 use zyflow_machine::view::View;
@@ -71,6 +72,7 @@ pub struct Asker {
 struct Shown {
     principal: u64,
     number: u64,
+    kind: TokenKind,
     hash: [u8; 32],
 }
 
@@ -91,9 +93,19 @@ impl Asker {
     /// Whoever shows a token.
     #[must_use]
     pub fn with(token: &AccessToken, is_near: bool) -> Self {
-        let shown = Shown { principal: token.principal, number: token.number, hash: token.hash() };
+        let shown = Shown { principal: token.principal, number: token.number, kind: token.kind, hash: token.hash() };
         let name = format!("the owner of token {:x}", shown.number);
         Self { name, certificate: Certificate::Client, node_id: 0, is_near, token: Some(shown) }
+    }
+
+    /// The same for a call: a link is good for nothing but signing in.
+    pub(crate) fn showing(token: &AccessToken, is_near: bool) -> Result<Self, ApiError> {
+        if token.kind == TokenKind::Link {
+            return Err(denied(
+                "this is part of a link to the console, not a token: open the link in a browser".to_owned(),
+            ));
+        }
+        Ok(Self::with(token, is_near))
     }
 
     /// Whether it is a token that says who they are.
@@ -105,8 +117,8 @@ impl Asker {
     /// How they sign what they do.
     fn signature(&self) -> String {
         match &self.token {
-            Some(token) => format!("{}'s token {:x}", self.name, token.number),
-            None => self.name.clone(),
+            Some(token) if token.kind == TokenKind::Program => format!("{}'s token {:x}", self.name, token.number),
+            Some(_) | None => self.name.clone(),
         }
     }
 }
@@ -266,10 +278,12 @@ impl Rights {
         };
         let looked = looked?;
         if looked.until.is_some_and(|until| until.0 <= wall_clock_ms()) {
-            return Err(denied(format!(
-                "this token of {} has expired: create a new one with `zyflow auth token`",
-                looked.asker.name
-            )));
+            return Err(sessions::ended(asker).unwrap_or_else(|| {
+                denied(format!(
+                    "this token of {} has expired: create a new one with `zyflow auth token`",
+                    looked.asker.name
+                ))
+            }));
         }
         Ok(looked)
     }
@@ -286,11 +300,14 @@ impl Rights {
             None => (asker.clone(), allowed::of_certificate(&principals, asker.certificate, &asker.name)?, None),
             Some(shown) => {
                 let Some((owner, token)) = token_of(&view, shown)? else {
-                    return Ok(Err(denied(
-                        "this token is unknown or was revoked: create a new one with `zyflow auth token`".to_owned(),
-                    )));
+                    let message = "this token is unknown or was revoked: create a new one with `zyflow auth token`";
+                    return Ok(Err(sessions::ended(asker).unwrap_or_else(|| denied(message.to_owned()))));
                 };
-                let allowed = allowed::of_token(&principals, &owner, &token)?;
+                let allowed = match shown.kind {
+                    TokenKind::Program | TokenKind::Session => allowed::of_token(&principals, &owner, &token)?,
+                    TokenKind::OpenId => allowed::said(&principals, Some(&owner))?,
+                    TokenKind::Link => Allowed::default(),
+                };
                 (Asker { name: owner.name, ..asker.clone() }, allowed, Some(token.until))
             }
         };

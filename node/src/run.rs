@@ -2,7 +2,8 @@
 //!
 //! ```text
 //!   thread "main":  consensus, peer port, API port        one thread on purpose: batches stay large
-//!   thread "files": checkouts, HTTP port                  may wait for files
+//!   thread "files": checkouts                             may wait for files
+//!   threads "web":  HTTP ports, console, webhook          may compute large answers
 //!   their own:      log writer, SQLite writer             blocking IO
 //! ```
 //! Start: folder, keys, certificates, log, tables, consensus, ports, checkouts; whatever can be refused is refused before the
@@ -24,7 +25,7 @@ use tonic::transport::Server;
 use tower::layer::layer_fn;
 use tracing::{error, info, warn};
 use zyflow_checkouts::LocalSeal;
-use zyflow_crypto::{Acceptor, AccessToken, TlsError, TlsMaterial, Validity};
+use zyflow_crypto::{AccessToken, TlsError, TlsMaterial, Validity};
 use zyflow_machine::record::Role;
 use zyflow_raft::{Consensus, ConsensusConfig, Timings};
 use zyflow_storage::layout::Layout;
@@ -37,6 +38,7 @@ use crate::certificates::{Certificates, OwnerError, Source, check_owner};
 use crate::checkouts::{self, Checkouts, Setup, error_chain};
 use crate::cluster::NodeCluster;
 use crate::config::Config;
+use crate::console;
 use crate::feeds::Feeds;
 use crate::forget;
 use crate::http::{self, Probe};
@@ -57,6 +59,7 @@ use crate::services::replay::ReplayService;
 use crate::services::sync::SyncService;
 use crate::services::watch::WatchService;
 use crate::services::wire::QueryWire;
+use crate::stream::ApiStream;
 use crate::upgrade::Upgrader;
 use crate::webhook::Notifier;
 
@@ -128,9 +131,13 @@ pub fn run(config: Config) -> Result<(), RunError> {
         .build()
         .map_err(RunError::Runtime)?;
     let main = Builder::new_current_thread().enable_all().build().map_err(RunError::Runtime)?;
-    let result = main.block_on(serve(config, files.handle().clone()));
+    // Two, so that a large board doesn't hold up a health check.
+    let web = Builder::new_multi_thread().worker_threads(2).thread_name("web").enable_all().build();
+    let web = web.map_err(RunError::Runtime)?;
+    let result = main.block_on(serve(config, files.handle().clone(), web.handle().clone()));
     // Threads of scripts and exports are the first one's: they don't look at whether the node stops.
     stop_runtime(main);
+    stop_runtime(web);
     stop_runtime(files);
     result
 }
@@ -190,7 +197,7 @@ fn consensus_config(config: &Config, storage: &Storage) -> ConsensusConfig {
     consensus
 }
 
-async fn serve(config: Config, files: Handle) -> Result<(), RunError> {
+async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunError> {
     let started = Instant::now();
     let metrics = Metrics::install().map_err(part("metrics"))?;
     let source = Source::new(&config);
@@ -203,7 +210,12 @@ async fn serve(config: Config, files: Handle) -> Result<(), RunError> {
     let storage = open_storage(&config, &given)?;
     let joining = joining(&config, &storage.layout)?;
     let material = load_tls(&config, &source, joining.as_deref()).await?;
-    let ([peer, api, web], join) = listen_all(&config).await?;
+    let console = console::Setup::load(&config).map_err(part("the console can't be served"))?;
+    let ([peer, api, http], join) = listen_all(&config).await?;
+    let console_port = match config.console.listen {
+        Some(address) => Some(listen(address, "console.listen").await?),
+        None => None,
+    };
     let certificates = Certificates::new(source, material, joining.clone());
     let (acceptor, connector, validity) = (certificates.acceptor(), certificates.connector(), certificates.validity());
     let consensus_config = consensus_config(&config, &storage);
@@ -212,8 +224,15 @@ async fn serve(config: Config, files: Handle) -> Result<(), RunError> {
     let ring = Arc::clone(keys.ring());
     let answers = Answers::new(&config.cache, &ring, (lineage, &config.node.cluster), &files)
         .map_err(part("the cache can't be used"))?;
-    let started_consensus =
-        Consensus::start(consensus_config, store, tables.clone(), Arc::clone(&ring), peer, acceptor.clone(), connector);
+    let started_consensus = Consensus::start(
+        consensus_config,
+        store,
+        tables.clone(),
+        Arc::clone(&ring),
+        peer,
+        acceptor.clone(),
+        connector.clone(),
+    );
     let consensus = started_consensus.await.map_err(part("consensus can't start"))?;
     let rights = Rights::new(consensus.clone(), tables.clone());
     let keys = Keys::new(&config, keys, lineage, consensus.clone(), log.clone(), files.clone());
@@ -247,9 +266,11 @@ async fn serve(config: Config, files: Handle) -> Result<(), RunError> {
         rights: config.http.require_token.then(|| rights.clone()),
     };
     tokio::spawn(rights.clone().listen(stopped.clone()));
-    let web = files.spawn(http::serve(web, Arc::new(probe), stopped.clone()));
+    let (connections, incoming) = mpsc::channel(ACCEPTED_WAITING_MAX);
+    let host = console::NodeHost { rights: rights.clone(), connections: connections.clone(), connector };
+    web.spawn(console.serve(host, (http, http::router(Arc::new(probe))), console_port, stopped.clone()));
     tokio::spawn(Keeper::new(consensus.clone(), tables.clone(), files.clone()).run(stopped.clone()));
-    start_telling(&config, &consensus, &tables, &files, &stopped)?;
+    start_telling(&config, &consensus, &tables, &web, &stopped)?;
     if let Some((port, joining)) = join.zip(joining.clone()) {
         let service =
             JoinService::new(joining, consensus.clone(), (&config, lineage), Arc::clone(&keys), files.clone());
@@ -270,17 +291,16 @@ async fn serve(config: Config, files: Handle) -> Result<(), RunError> {
         AdminService::new(about, rights.clone(), Arc::clone(&checkouts)),
         ReplayService::new(rights.clone(), layout.dir()),
         BackupService::new(rights.clone(), ring, backup::About::new(&config, lineage)),
+        AuthService::new(rights.clone(), console::Links::new(&config)),
     );
-    let api = tokio::spawn(serve_api(api, acceptor, rights, services, stopped));
+    tokio::spawn(door::accept(api, acceptor, rights.clone(), connections));
+    let api = tokio::spawn(serve_api(incoming, rights, services, stopped));
     info!(node = config.node.id, api = %config.api.listen, peer = %config.peer.listen, "node started");
 
     let ended = until_told(&consensus).await;
 
     checkouts.shutdown().await;
     stop.send_replace(true);
-    if let Err(error) = web.await {
-        warn!(%error, "the HTTP server failed");
-    }
     consensus.shutdown().await;
     api.abort();
     if let Err(error) = tables.shutdown() {
@@ -327,27 +347,24 @@ fn watch_over(
     findings
 }
 
-/// Tells the webhook of the configuration of conflicts, where there is one.
+/// Tells the webhook of the configuration what happens, where there is one. It is a courtesy: where that fails, the node goes on.
 fn start_telling(
     config: &Config,
     consensus: &Consensus,
     tables: &Tables,
-    files: &Handle,
+    web: &Handle,
     stopped: &watch::Receiver<bool>,
 ) -> Result<(), RunError> {
-    let webhook = &config.notify.webhook;
-    if !webhook.is_empty() {
-        let notifier = Notifier::new(webhook, consensus.clone(), tables.clone());
-        files.spawn(tell(notifier.map_err(part("the webhook can't be used"))?, stopped.clone()));
+    if !config.notify.webhook.is_empty() {
+        let notifier = Notifier::new(config, consensus.clone(), tables.clone());
+        let running = notifier.map_err(part("the webhook can't be used"))?.run(stopped.clone());
+        web.spawn(async move {
+            if let Err(error) = running.await {
+                warn!(error = %error_chain(&error), "the webhook has failed");
+            }
+        });
     }
     Ok(())
-}
-
-/// Tells the webhook of conflicts until the node stops. It is a courtesy: where it can't be, the node goes on.
-async fn tell(notifier: Notifier, stopped: watch::Receiver<bool>) {
-    if let Err(error) = notifier.run(stopped).await {
-        warn!(error = %error_chain(&error), "the webhook for conflicts has failed");
-    }
 }
 
 /// Until a signal, or until the node has failed.
@@ -436,22 +453,21 @@ impl Probe for NodeProbe {
     }
 }
 
+type Services = (SyncService, QueryService, AdminService, ReplayService, BackupService, AuthService);
+
 async fn serve_api(
-    listener: TcpListener,
-    acceptor: Acceptor,
+    incoming: mpsc::Receiver<io::Result<ApiStream>>,
     rights: Rights,
-    (sync, query, admin, replay, backup): (SyncService, QueryService, AdminService, ReplayService, BackupService),
+    (sync, query, admin, replay, backup, auth): Services,
     mut stopped: watch::Receiver<bool>,
 ) {
     use zyflow_api::MESSAGE_BYTES_MAX;
     use zyflow_api::v1::{
         admin_server, auth_server, backup_server, propose_server, query_server, replay_server, watch_server,
     };
-    let (tx, rx) = mpsc::channel(ACCEPTED_WAITING_MAX);
-    tokio::spawn(door::accept(listener, acceptor, rights.clone(), tx));
     let propose = propose_server::ProposeServer::new(ProposeService::new(rights.clone()));
     let watch = watch_server::WatchServer::new(WatchService::new(rights.clone(), stopped.clone()));
-    let auth = auth_server::AuthServer::new(AuthService::new(rights.clone()));
+    let auth = auth_server::AuthServer::new(auth);
     let (health, health_service) = tonic_health::server::health_reporter();
     health.set_serving::<propose_server::ProposeServer<ProposeService>>().await;
     health.set_serving::<query_server::QueryServer<QueryService>>().await;
@@ -469,7 +485,7 @@ async fn serve_api(
         .add_service(admin_server::AdminServer::new(admin))
         .add_service(auth)
         .add_service(health_service)
-        .serve_with_incoming_shutdown(ReceiverStream::new(rx).boxed(), async move {
+        .serve_with_incoming_shutdown(ReceiverStream::new(incoming).boxed(), async move {
             // An error means that the sender is gone, which is a stop too.
             let _ = stopped.wait_for(|stop| *stop).await;
         })

@@ -9,9 +9,8 @@ use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
-use tokio_rustls::server::TlsStream;
 use tonic::transport::server::Connected;
-use zyflow_crypto::Holder;
+use zyflow_crypto::{AccessToken, Holder};
 
 /// Pause after a connection that can't be accepted: what is missing, descriptors for one, may be there again.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -39,9 +38,14 @@ pub(crate) async fn next_connection<T>(
 /// Ends when a connection has to, with the reason.
 pub(crate) type Over = Pin<Box<dyn Future<Output = String> + Send>>;
 
+/// What a connection is made of: TLS, or a pipe within this process.
+pub trait Io: AsyncRead + AsyncWrite + Send + Unpin + 'static {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin + 'static> Io for T {}
+
 /// The connection, and what its requests carry along.
 pub struct ApiStream<I = Caller> {
-    inner: TlsStream<TcpStream>,
+    inner: Box<dyn Io>,
     info: I,
     over: Option<Over>,
 }
@@ -51,6 +55,8 @@ pub struct ApiStream<I = Caller> {
 pub struct Caller {
     /// The holder of the certificate that they showed, if they did.
     pub holder: Option<Holder>,
+    /// The token that they showed to the console, which makes this connection for them.
+    pub token: Option<AccessToken>,
     /// Whether they are on this machine.
     pub is_near: bool,
 }
@@ -58,8 +64,8 @@ pub struct Caller {
 impl<I> ApiStream<I> {
     /// A connection of which `info` is known.
     #[must_use]
-    pub fn new(inner: TlsStream<TcpStream>, info: I) -> Self {
-        Self { inner, info, over: None }
+    pub fn new(inner: impl Io, info: I) -> Self {
+        Self { inner: Box::new(inner), info, over: None }
     }
 
     /// Closes it as soon as `over` ends, also where nobody says anything.

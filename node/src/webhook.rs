@@ -1,10 +1,12 @@
-//! Tells the outside of conflicts that wait for somebody: one HTTP request each to the webhook of the configuration.
+//! Tells the outside of conflicts that wait, mentions and claims that end: one HTTP request each to the webhook of the configuration.
 //!
-//! The node that leads when a conflict is applied sends it, so that a cluster tells it once. A change of leader in that moment may tell it
-//! twice or not at all, and an address that doesn't answer is given up after some tries: a notification is a hint, and `zyflow conflict list` is
+//! The node that leads when something happens sends it, so that a cluster tells it once. A change of leader in that moment may tell it
+//! twice or not at all, and an address that doesn't answer is given up after some tries: a notification is a hint, and the console's inbox is
 //! the list. It carries ids and names, never a text. Nothing waits for it: what can't be sent in time is dropped, with a warning.
 
-use std::sync::Arc;
+mod notice;
+mod source;
+
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -12,15 +14,17 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper_util::client::legacy::Client;
 use hyper_util::client::legacy::connect::{Connect, HttpConnector};
 use hyper_util::rt::TokioExecutor;
-use serde_json::json;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{sleep, timeout};
 use tracing::{debug, warn};
-use zyflow_machine::id::Revision;
-use zyflow_machine::record::{Conflict, Record};
-use zyflow_machine::view::View;
 use zyflow_raft::{Consensus, Role};
-use zyflow_storage::tables::{Interest, News, Row, Subscription, Tables};
+use zyflow_storage::tables::Tables;
+
+use crate::config::{Config, NotifyFormat};
+use source::Source;
+
+/// Notifications that wait to be sent: some hundred bytes each, and more than a chat can be asked to read.
+const WAITING_MAX: usize = 10_000;
 
 /// Tries of one request: with the pauses between them about half a minute, a receiver's restart.
 const TRIES_MAX: u32 = 5;
@@ -47,25 +51,28 @@ pub enum NotifyError {
 
 /// What a notification is made from.
 pub struct Notifier {
-    tables: Tables,
     consensus: Consensus,
-    conflicts: Subscription,
+    source: Source,
+    format: NotifyFormat,
+    /// Where links lead, if others can reach the console.
+    console: Option<String>,
     address: hyper::Uri,
 }
 
 impl Notifier {
-    /// Sends to `webhook` what is applied from now on.
+    /// Sends to the webhook what is applied from now on.
     ///
     /// # Errors
     /// [`NotifyError::Address`].
-    pub fn new(webhook: &str, consensus: Consensus, tables: Tables) -> Result<Self, NotifyError> {
+    pub fn new(config: &Config, consensus: Consensus, tables: Tables) -> Result<Self, NotifyError> {
+        let webhook = config.notify.webhook.as_str();
         let wrong = || NotifyError::Address(webhook.to_owned());
         let address: hyper::Uri = webhook.parse().map_err(|_| wrong())?;
         if !matches!(address.scheme_str(), Some("http" | "https")) || address.host().is_none() {
             return Err(wrong());
         }
-        let conflicts = tables.subscribe_to(Interest::in_types(&["conflict", "conflict-restored"]));
-        Ok(Self { tables, consensus, conflicts, address })
+        let source = Source::new(tables, &config.notify.events);
+        Ok(Self { consensus, source, format: config.notify.format, console: config.console.url.clone(), address })
     }
 
     /// Runs until `stopped`.
@@ -87,63 +94,28 @@ impl Notifier {
         C: Connect + Clone + Send + Sync + 'static,
     {
         let client = Client::builder(TokioExecutor::new()).build(connector);
-        loop {
-            let news = tokio::select! {
-                news = self.conflicts.next() => news,
-                _ = stopped.wait_for(|is_stopped| *is_stopped) => return,
-            };
-            match news {
-                Some(News::Events { revision, rows }) => {
-                    for body in self.bodies(revision, &rows) {
-                        tokio::select! {
-                            () = send(&client, &self.address, body) => {}
-                            _ = stopped.wait_for(|is_stopped| *is_stopped) => return,
-                        }
-                    }
+        let (waiting, mut next) = mpsc::channel(WAITING_MAX);
+        let finding = async {
+            while let Some(notices) = self.source.next().await {
+                if notices.is_empty() || self.consensus.status().role != Role::Leader {
+                    continue;
                 }
-                Some(News::Behind { missed }) => {
-                    warn!(missed, "the webhook is too slow: revisions were not looked at for conflicts");
+                let bodies = notices.iter().map(|notice| notice.body(self.format, self.console.as_deref()));
+                let dropped = bodies.filter(|body| waiting.try_send(Bytes::from(body.to_string())).is_err()).count();
+                if dropped > 0 {
+                    warn!(dropped, "the webhook is too slow: notifications were dropped");
                 }
-                None => return,
             }
-        }
-    }
-
-    /// What to send about one revision; nothing where another node leads.
-    fn bodies(&self, revision: Revision, rows: &[Arc<Row>]) -> Vec<Bytes> {
-        let open = rows.iter().filter_map(|row| {
-            let Some(Record::Conflict(conflict)) = &row.stored.record else { return None };
-            conflict.settled.is_none().then_some((row.id, conflict))
-        });
-        let mut open = open.peekable();
-        if open.peek().is_none() || self.consensus.status().role != Role::Leader {
-            return Vec::new();
-        }
-        open.map(|(id, conflict)| {
-            let (project, path) = self.names(conflict);
-            let body = json!({
-                "type": "conflict:opened",
-                "revision": revision.0,
-                "conflict": id.to_string(),
-                "class": format!("{:?}", conflict.class).to_uppercase(),
-                "severity": format!("{:?}", conflict.severity()).to_uppercase(),
-                "field": conflict.field,
-                "author": conflict.author,
-                "project": project,
-                "change": path,
-            });
-            Bytes::from(body.to_string())
-        })
-        .collect()
-    }
-
-    /// The names of the project and the change; empty where they are gone or can't be read.
-    fn names(&self, conflict: &Conflict) -> (String, String) {
-        let record = |id| self.tables.view(None).ok()?.get(id).ok()??.record.clone();
-        let Some(Record::Change(change)) = record(conflict.change) else { return Default::default() };
-        match record(change.project) {
-            Some(Record::Project(project)) => (project.name, change.path),
-            _ => (String::new(), change.path),
+        };
+        let sending = async {
+            while let Some(body) = next.recv().await {
+                send(&client, &self.address, body).await;
+            }
+        };
+        tokio::select! {
+            () = finding => {}
+            () = sending => {}
+            _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
         }
     }
 }
@@ -157,7 +129,7 @@ where
     let mut reason = String::new();
     for attempt in 1..=TRIES_MAX {
         match timeout(TRY_TIMEOUT, send_once(client, address, body.clone())).await {
-            Ok(Ok(())) => return debug!(attempt, "a conflict was sent to the webhook"),
+            Ok(Ok(())) => return debug!(attempt, "a notification was sent to the webhook"),
             Ok(Err(error)) => reason = error,
             Err(_) => "no answer in time".clone_into(&mut reason),
         }
@@ -166,7 +138,7 @@ where
             pause *= 2;
         }
     }
-    warn!(reason, tries = TRIES_MAX, "a conflict couldn't be sent to the webhook");
+    warn!(reason, tries = TRIES_MAX, "a notification couldn't be sent to the webhook");
 }
 
 async fn send_once<C>(client: &Client<C, Full<Bytes>>, address: &hyper::Uri, body: Bytes) -> Result<(), String>
@@ -195,7 +167,7 @@ mod tests {
     use axum::Router;
     use axum::http::StatusCode;
     use axum::routing::post;
-    use std::sync::Mutex;
+    use std::sync::{Arc, Mutex};
     use tokio::net::TcpListener;
 
     /// A receiver that refuses the first request.

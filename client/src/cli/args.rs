@@ -1,9 +1,11 @@
 //! The grammar of the command line.
 
+use super::report::Failure;
 use super::{
-    agent, auth, backup, bench, change, checkout, cluster, conflict, debug, demo, dev, diff, forget, import, invite,
-    key, log, point, project, replay, retention, rollback, spec, sql, sync, task, verify,
+    agent, auth, backup, bench, change, checkout, cluster, conflict, console, debug, demo, dev, diff, forget, import,
+    invite, key, log, point, project, replay, retention, rollback, spec, sql, sync, task, verify,
 };
+use crate::code::Code;
 use crate::moment::Moment;
 use crate::read::Consistency;
 use clap::{Args, Parser, Subcommand, ValueEnum};
@@ -23,6 +25,17 @@ pub struct Cli {
     pub global: Global,
     #[command(subcommand)]
     pub(super) command: Command,
+}
+
+impl Cli {
+    /// A command line that a program has put together, without the word `zyflow`.
+    pub(super) fn of_words(words: Vec<String>) -> Result<Self, Failure> {
+        Self::try_parse_from(std::iter::once("zyflow".to_owned()).chain(words)).map_err(|error| {
+            let text = error.to_string();
+            let first = text.lines().next().unwrap_or_default();
+            Failure::new(Code::Usage, first.trim_start_matches("error: "))
+        })
+    }
 }
 
 /// Heading of these options in every help text, so that they don't stand between a command's own.
@@ -79,6 +92,10 @@ pub(super) enum Command {
     Status,
     /// Look for problems with the profile, certificates, nodes and checkouts.
     Doctor,
+    /// Print a link that signs you in to the web console: a live board, conflicts, history, rights and nodes.
+    Console,
+    /// Sign in with your organisation's account on a machine without a browser, and print a token for MCP and HTTP.
+    Login(console::LoginArgs),
     /// Create a link with which a person can join the cluster.
     Invite(invite::InviteArgs),
     /// Join a cluster with an invitation link: creates your key and profile, and gets your certificate.

@@ -34,6 +34,8 @@ pub struct Context {
     text: Mutex<Option<Text>>,
     /// Opened already, for what will be proposed.
     session: Mutex<Option<Arc<Session>>>,
+    /// Where a node runs the command for somebody else: their connection, which stands in for a profile.
+    hosted: Option<Client>,
 }
 
 impl Context {
@@ -44,7 +46,18 @@ impl Context {
             Some(Moment::Revision(revision)) => Some(*revision),
             Some(Moment::Time(_) | Moment::Point(_)) | None => None,
         };
-        Self { global, at, text: Mutex::default(), session: Mutex::default() }
+        Self { global, at, text: Mutex::default(), session: Mutex::default(), hosted: None }
+    }
+
+    /// For a command that a node runs for somebody else.
+    pub(super) fn hosted(global: Global, client: Client) -> Self {
+        Self { hosted: Some(client), ..Self::new(global) }
+    }
+
+    /// For one more command of the same caller, whose result a program reads.
+    pub(super) fn for_program(&self) -> Self {
+        let global = Global { output: Format::Json, at: None, yes: false, ..self.global.clone() };
+        Self { hosted: self.hosted.clone(), ..Self::new(global) }
     }
 
     /// Asks the cluster which revision `--at` means, where it is a time or a rollback point: all reads of a command see that one.
@@ -84,6 +97,10 @@ impl Context {
     }
 
     pub(super) fn profile(&self) -> Result<Profile, Failure> {
+        if self.hosted.is_some() {
+            // A profile on the node's machine is somebody else's.
+            return Err(Failure::new(Code::Usage, "this needs a profile: run it with `zyflow` on your own machine"));
+        }
         let usual = Profile::default_path();
         let path = self.global.profile.as_ref().unwrap_or(&usual);
         if self.global.profile.is_none() && !path.exists() {
@@ -94,6 +111,9 @@ impl Context {
 
     /// A client that asks the node of `--node` first.
     pub(super) fn client(&self) -> Result<Client, Failure> {
+        if let Some(client) = &self.hosted {
+            return Ok(client.clone());
+        }
         let client = Client::new(&self.profile()?)?;
         client.prefer(self.node()?.unwrap_or(0))?;
         Ok(client)
@@ -180,7 +200,7 @@ impl Context {
 
     /// Says something about a result that isn't part of it: in the answer where people read that, else on standard error.
     pub(super) fn note(&self, item: &mut Value, text: &str) {
-        if self.is_for_people() {
+        if self.is_for_people() || self.hosted.is_some() {
             item["note"] = text.into();
         } else {
             // The result counts: a closed stderr changes nothing.
@@ -202,7 +222,7 @@ impl Context {
             return Ok(());
         }
         let refused = |reason: &str| Err(Failure::new(Code::Usage, format!("{question} {reason}")));
-        if !(std::io::stdin().is_terminal() && std::io::stderr().is_terminal()) {
+        if self.hosted.is_some() || !(std::io::stdin().is_terminal() && std::io::stderr().is_terminal()) {
             return refused("Nothing was done, because there is no terminal to ask this at: confirm it with --yes");
         }
         let failed = |error: std::io::Error| {

@@ -56,7 +56,7 @@ pub(super) struct LogArgs {
     by: Option<String>,
     /// Show at most this many events: the first ones after --from, or without it the newest.
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u32).range(1..))]
-    limit: Option<u32>,
+    pub(super) limit: Option<u32>,
 }
 
 pub(super) async fn run(context: &Context, args: LogArgs) -> Result<Report, Failure> {

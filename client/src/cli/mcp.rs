@@ -4,16 +4,15 @@
 //!   agent ──stdin──▶ rmcp ──▶ [`tools`]: arguments to command lines ──▶ the commands of this program
 //!         ◀─stdout──      ◀── [`lines`]: results to a line per row   ◀──
 //! ```
-//! A tool does nothing that the command line can't do, in the name of the same certificate: no argument says who is asking.
+//! A tool does nothing that the command line can't do, in the name of the same certificate or token: no argument says who is asking.
 
 mod lines;
 mod tools;
 
-use super::args::{Cli, Command, Format, Global};
+use super::args::{Cli, Command};
 use super::context::Context;
 use super::report::{Failure, Output, Report};
 use crate::code::Code;
-use clap::Parser;
 use rmcp::model::{
     CallToolRequestParams, CallToolResponse, CallToolResult, ContentBlock, Implementation, InitializeResult,
     ListToolsResult, PaginatedRequestParams, ServerCapabilities,
@@ -31,30 +30,31 @@ pub(super) async fn serve(context: &Context) -> Result<Report, Failure> {
     // Says at once what is wrong with the profile, instead of with each tool.
     context.profile()?;
     let failed = |reason: String| Failure::new(Code::File, format!("the agent can't be served: {reason}"));
-    let server = Server { global: context.global.clone(), me: context.author() };
+    let server = Server::new(context);
     let running = Box::pin(server.serve(rmcp::transport::stdio())).await.map_err(|error| failed(error.to_string()))?;
     running.waiting().await.map_err(|error| failed(error.to_string()))?;
     Ok(Output::Nothing.into())
 }
 
-struct Server {
-    global: Global,
+/// The tools of one agent.
+pub(super) struct Server {
+    context: Context,
     /// In whose name it acts: the one in the certificate, unless whoever started it says otherwise.
     me: String,
 }
 
 impl Server {
+    pub(super) fn new(context: &Context) -> Self {
+        Self { context: context.for_program(), me: context.author() }
+    }
+
     /// Does what a command line of `zyflow task` does, and gives its rows.
     async fn command(&self, words: Vec<String>) -> Result<Vec<Value>, Failure> {
-        let cli = Cli::try_parse_from(std::iter::once("zyflow".to_owned()).chain(words)).map_err(|error| {
-            let text = error.to_string();
-            let first = text.lines().next().unwrap_or_default();
-            Failure::new(Code::Usage, first.trim_start_matches("error: "))
-        })?;
+        let cli = Cli::of_words(words)?;
         let Command::Task(command) = cli.command else {
             return Err(Failure::new(Code::Usage, "only commands about tasks are for agents"));
         };
-        let context = Context::new(Global { output: Format::Json, at: None, yes: false, ..self.global.clone() });
+        let context = self.context.for_program();
         let done = super::task::run(&context, command).await;
         context.tidy_up().await;
         let report = done?;
@@ -65,8 +65,8 @@ impl Server {
     }
 
     /// What stands below a task in its file, and is no task.
-    async fn details(&self, task: &str) -> Result<String, Failure> {
-        let context = Context::new(Global { at: None, ..self.global.clone() });
+    pub(super) async fn details(&self, task: &str) -> Result<String, Failure> {
+        let context = self.context.for_program();
         let client = context.client()?;
         let id = context.task_id(&client, None, task).await?;
         let text = context.text_of(&client, id).await?.text.value.known();
@@ -75,7 +75,7 @@ impl Server {
     }
 }
 
-fn rows(output: Output) -> Vec<Value> {
+pub(super) fn rows(output: Output) -> Vec<Value> {
     match output {
         Output::Nothing => Vec::new(),
         Output::Text { value, .. } => vec![value],

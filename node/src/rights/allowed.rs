@@ -6,6 +6,7 @@
 //!   node's       member everywhere: it has all of it anyway
 //!   agent's      own roles and those of its groups, never more than its owner may
 //!   token        its role where it is for, never more than its owner may
+//!   OpenID       own roles and those of their groups; not those of `clients`, as they have no certificate
 //!   removed      nothing
 //! ```
 
@@ -157,7 +158,7 @@ fn of_person<E>(principals: &impl Lookup<E>, own: Option<&Principal>) -> Result<
 }
 
 /// What was said of somebody, and of the groups that they are in.
-fn said<E>(principals: &impl Lookup<E>, own: Option<&Principal>) -> Result<Allowed, E> {
+pub(super) fn said<E>(principals: &impl Lookup<E>, own: Option<&Principal>) -> Result<Allowed, E> {
     let Some(own) = own.filter(|own| !own.is_removed) else { return Ok(Allowed::default()) };
     let mut allowed = Allowed::of(&own.roles);
     for group in &own.groups {

@@ -49,7 +49,7 @@ const fn call(path: &'static str, takes: Takes, what: &'static str) -> Call {
 }
 
 /// Every call that anybody may make.
-pub const CALLS: [Call; 43] = [
+pub const CALLS: [Call; 44] = [
     call("/zyflow.v1.Propose/Propose", Takes::Known, "change anything"),
     call("/zyflow.v1.Propose/ProposeOne", Takes::Known, "change anything"),
     call("/zyflow.v1.Query/Query", Takes::Sight, "read"),
@@ -95,6 +95,7 @@ pub const CALLS: [Call; 43] = [
     call("/zyflow.v1.Auth/GrantPermission", Takes::Known, "give a role"),
     call("/zyflow.v1.Auth/RevokePermission", Takes::Known, "take a role away"),
     call("/zyflow.v1.Auth/ListRights", Takes::Known, "see their own rights"),
+    call("/zyflow.v1.Auth/OpenConsole", Takes::Sight, "open the console"),
     call("/grpc.health.v1.Health/Check", Takes::Known, "see the health of a node"),
     call("/grpc.health.v1.Health/Watch", Takes::Known, "see the health of a node"),
 ];
@@ -187,7 +188,10 @@ fn who(caller: &Caller, headers: &http::HeaderMap) -> Result<Asker, ApiError> {
     if let Some(token) = shown.and_then(|shown| shown.strip_prefix("Bearer ")) {
         let token: AccessToken =
             token.trim().parse().map_err(|error| ApiError::new(ErrorCode::Denied, format!("{error}")))?;
-        return Ok(Asker::with(&token, caller.is_near));
+        return Asker::showing(&token, caller.is_near);
+    }
+    if let Some(token) = &caller.token {
+        return Asker::showing(token, caller.is_near);
     }
     caller.holder.as_ref().map(|holder| Asker::of(holder, caller.is_near)).ok_or_else(nobody)
 }

@@ -7,8 +7,12 @@
 //! ```
 //! Of a project that somebody may not see nothing exists: a command that names something of it is told what one is told that names nothing.
 
+use std::time::Duration;
+
 use tokio::time::Instant;
 use zyflow_api::ApiError;
+use zyflow_api::v1::ErrorCode;
+use zyflow_crypto::TokenKind;
 use zyflow_machine::Level;
 use zyflow_machine::command::{Author, Body, Command, Scope as Rolled};
 use zyflow_machine::id::{RecordId, Revision};
@@ -20,10 +24,14 @@ use zyflow_raft::Consistency;
 use zyflow_storage::tables::TablesView;
 
 use super::{Asker, Looked, Rights, Scope, allowed, denied};
+use crate::cluster::wall_clock_ms;
 use crate::services::{propose_error, read_error, tables_error};
 
 /// Since when there are rights to hold a command to.
 const RIGHTS: Level = Level(3);
+
+/// How long a change of rights may take: a few elections.
+const CHANGE_MAX: Duration = Duration::from_secs(10);
 
 /// What a part of a command takes.
 struct Need<'b> {
@@ -68,7 +76,24 @@ impl Rights {
         self.decide(asker, command, deadline, |given, looked| signed(given, &looked.asker.signature())).await
     }
 
-    /// The same for a command that is signed already.
+    /// Changes the rights of `name`, if whoever asks may.
+    ///
+    /// # Errors
+    /// They may not, or it wasn't accepted.
+    pub(crate) async fn change(&self, asker: &Asker, name: String, change: RightsChange) -> Result<Revision, ApiError> {
+        let body = Body::SetRights { name, change };
+        let author = Author { name: String::new(), clock_ms: wall_clock_ms() };
+        let deadline = Instant::now() + CHANGE_MAX;
+        match self.propose(asker, Command { request: None, author, body }, deadline).await? {
+            Outcome::Accepted { revision, .. } => Ok(revision),
+            Outcome::Rejected(reject) => Err(ApiError::new(ErrorCode::Invalid, reject.to_string())),
+            other @ (Outcome::Stale { .. } | Outcome::Duplicate(_)) => {
+                Err(ApiError::new(ErrorCode::Precondition, format!("the rights were not changed: {other:?}")))
+            }
+        }
+    }
+
+    /// Has a command decided that is signed already.
     ///
     /// # Errors
     /// They may not, or it can't be proposed.
@@ -161,10 +186,18 @@ impl Rights {
     /// What a change of rights takes beyond a role: tokens are their owner's, and an administrator stays one.
     fn check_change(&self, looked: &Looked, name: &str, change: &RightsChange) -> Result<(), ApiError> {
         let is_token = matches!(change, RightsChange::TokenMade { .. } | RightsChange::TokenEnded { .. });
-        if looked.asker.token.is_some() {
-            return Err(denied(
-                "a token can't change rights, or create or revoke tokens: use a certificate".to_owned(),
-            ));
+        let is_new_token = matches!(change, RightsChange::TokenMade { .. });
+        match looked.asker.token.map(|token| token.kind) {
+            Some(TokenKind::Program) => {
+                let message = "a token can't change rights, or create or revoke tokens: use a certificate";
+                return Err(denied(message.to_owned()));
+            }
+            // It would outlast the session.
+            Some(TokenKind::Session | TokenKind::OpenId) if is_new_token => {
+                return Err(denied("a session of the console can't create tokens: use a certificate".to_owned()));
+            }
+            // No call accepts a link: it comes here only to be replaced by its session.
+            Some(TokenKind::Link | TokenKind::Session | TokenKind::OpenId) | None => {}
         }
         if is_token {
             let whose = if looked.asker.name == name {

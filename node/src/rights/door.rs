@@ -50,7 +50,7 @@ pub(crate) async fn accept(
                     }
                 },
             };
-            let caller = Caller { holder, is_near: address.ip().is_loopback() };
+            let caller = Caller { holder, token: None, is_near: address.ip().is_loopback() };
             // A closed channel means that the server is stopping.
             drop(tx.send(Ok(ApiStream::new(stream, caller).until(over))).await);
         });

@@ -1,26 +1,18 @@
 //! The Auth service: who may do what, for people to look at, and the two changes that are made most.
 
-use std::time::Duration;
-
-use tokio::time::Instant;
 use tonic::{Request, Response, Status};
 use zyflow_api::ApiError;
 use zyflow_api::convert::{record_id, role};
 use zyflow_api::v1::auth_server::Auth;
 use zyflow_api::v1::{self, ErrorCode};
-use zyflow_machine::command::{Author, Body, Command};
 use zyflow_machine::id::RecordId;
-use zyflow_machine::outcome::Outcome;
 use zyflow_machine::record::{Principal, Record, RightsChange, Role};
 use zyflow_storage::tables::TablesView;
 
-use crate::cluster::wall_clock_ms;
+use crate::console::Links;
 use crate::rights::commands::name_of;
 use crate::rights::{Asker, Looked, Rights, Scope, asker, certificate_of};
 use crate::services::tables_error;
-
-/// How long a change may take: a few elections.
-const CHANGE_MAX: Duration = Duration::from_secs(10);
 
 /// Principals in one answer: each is some hundred bytes, or, with many roles, some kilobytes.
 const LISTED_MAX: usize = 1_000;
@@ -29,26 +21,14 @@ const LISTED_MAX: usize = 1_000;
 #[derive(Clone)]
 pub struct AuthService {
     rights: Rights,
+    links: Links,
 }
 
 impl AuthService {
     /// Shows and changes `rights`.
     #[must_use]
-    pub fn new(rights: Rights) -> Self {
-        Self { rights }
-    }
-
-    async fn change(&self, asker: &Asker, name: String, change: RightsChange) -> Result<u64, ApiError> {
-        let body = Body::SetRights { name, change };
-        let author = Author { name: String::new(), clock_ms: wall_clock_ms() };
-        let deadline = Instant::now() + CHANGE_MAX;
-        match self.rights.propose(asker, Command { request: None, author, body }, deadline).await? {
-            Outcome::Accepted { revision, .. } => Ok(revision.0),
-            Outcome::Rejected(reject) => Err(ApiError::new(ErrorCode::Invalid, reject.to_string())),
-            other @ (Outcome::Stale { .. } | Outcome::Duplicate(_)) => {
-                Err(ApiError::new(ErrorCode::Precondition, format!("the rights were not changed: {other:?}")))
-            }
-        }
+    pub(crate) fn new(rights: Rights, links: Links) -> Self {
+        Self { rights, links }
     }
 
     fn check(
@@ -143,6 +123,13 @@ fn shown(view: &TablesView, id: RecordId, principal: Principal) -> Result<v1::Pr
 
 #[tonic::async_trait]
 impl Auth for AuthService {
+    async fn open_console(
+        &self,
+        request: Request<v1::OpenConsoleRequest>,
+    ) -> Result<Response<v1::OpenConsoleResponse>, Status> {
+        Ok(Response::new(self.links.make(&self.rights, &asker(&request)?).await?))
+    }
+
     async fn check_permission(
         &self,
         request: Request<v1::CheckPermissionRequest>,
@@ -160,7 +147,7 @@ impl Auth for AuthService {
         let asker = asker(&request)?;
         let request = request.into_inner();
         let (scope, role) = (scope(request.project)?, role(request.role).map_err(ApiError::from)?);
-        let revision = self.change(&asker, request.name, RightsChange::Granted { scope, role }).await?;
+        let revision = self.rights.change(&asker, request.name, RightsChange::Granted { scope, role }).await?.0;
         Ok(Response::new(v1::GrantPermissionResponse { revision }))
     }
 
@@ -171,7 +158,7 @@ impl Auth for AuthService {
         let asker = asker(&request)?;
         let request = request.into_inner();
         let scope = scope(request.project)?;
-        let revision = self.change(&asker, request.name, RightsChange::Revoked { scope }).await?;
+        let revision = self.rights.change(&asker, request.name, RightsChange::Revoked { scope }).await?.0;
         Ok(Response::new(v1::RevokePermissionResponse { revision }))
     }
 

@@ -1,0 +1,80 @@
+//! The section `[console]` of the configuration.
+
+use std::net::SocketAddr;
+use std::path::PathBuf;
+
+use serde::Deserialize;
+use zyflow_web::private_url;
+
+/// How other machines reach the console. This machine always does, on the HTTP port.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Console {
+    /// What people open, `https://HOST[:PORT]`.
+    pub url: Option<String>,
+    /// A port of its own, `IP:PORT`.
+    pub listen: Option<SocketAddr>,
+    /// The certificate of that port, with its chain. Without one, a proxy has to add TLS.
+    pub cert: Option<PathBuf>,
+    /// The key of `cert`.
+    pub key: Option<PathBuf>,
+    /// Signing in without a certificate.
+    pub oidc: Option<Oidc>,
+}
+
+/// An `OpenID` provider that says who somebody is.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Oidc {
+    /// The provider, exactly as its tokens name it.
+    pub issuer: String,
+    /// What the provider calls the console.
+    pub client_id: String,
+    /// The file with the client's secret, mode 0600.
+    pub client_secret_file: Option<PathBuf>,
+    /// The claim that names a person.
+    #[serde(default = "Oidc::claim")]
+    pub claim: String,
+    /// The claim has to end with `@` and this; the name is what stands before.
+    pub domain: Option<String>,
+}
+
+impl Oidc {
+    fn claim() -> String {
+        "email".to_owned()
+    }
+}
+
+impl Console {
+    pub(super) fn files(&mut self) -> impl Iterator<Item = &mut PathBuf> {
+        let secret = self.oidc.as_mut().and_then(|oidc| oidc.client_secret_file.as_mut());
+        [self.cert.as_mut(), self.key.as_mut(), secret].into_iter().flatten()
+    }
+
+    pub(super) fn check(&self) -> Result<(), (&'static str, String)> {
+        match &self.url {
+            Some(url) if private_url(url).map_err(|reason| ("console.url", reason))?.path() != "/" => {
+                return Err((
+                    "console.url",
+                    format!("`{url}`: write https://HOST or https://HOST:PORT, without a path"),
+                ));
+            }
+            None if self.listen.is_some() => {
+                return Err(("console.url", "write the address that people open to reach console.listen".to_owned()));
+            }
+            Some(_) | None => {}
+        }
+        if self.cert.is_some() != self.key.is_some() || (self.cert.is_some() && self.listen.is_none()) {
+            return Err(("console.cert", "give console.listen, console.cert and console.key together".to_owned()));
+        }
+        let Some(oidc) = &self.oidc else { return Ok(()) };
+        private_url(&oidc.issuer).map_err(|reason| ("console.oidc.issuer", reason))?;
+        if oidc.claim == "email" && oidc.domain.is_none() {
+            return Err((
+                "console.oidc.domain",
+                "name the domain of your people's addresses, such as example.com".to_owned(),
+            ));
+        }
+        Ok(())
+    }
+}

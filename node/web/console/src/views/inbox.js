@@ -1,0 +1,67 @@
+// What the visitor should know of: comments that name them, their claims that end, and conflicts that wait.
+
+import { html } from 'htm/preact';
+import { useEffect } from 'preact/hooks';
+import { rows } from '../api.js';
+import { onTypes, useLive, useStored } from '../hooks.js';
+import { t, when } from '../language.js';
+import { Empty, List, Loaded, text } from '../parts.js';
+import { Link, toView } from '../route.js';
+import { isClaimed, isOpen } from '../tasks.js';
+
+/** The newest comments, of all projects, that are searched for the visitor's name. */
+const COMMENTS_MAX = 1_000;
+
+/** A claim is told of so long before its end. */
+const WARNING_MS = 10 * 60_000;
+
+/** The same rule as the webhook has: `@` begins a word, and a full stop after the name ends a sentence. */
+const mentions = (comment, name) =>
+  comment.split(/[^\w@.-]/).some((word) => word.startsWith(`@${name}`) && /^\.*$/.test(word.slice(name.length + 1)));
+
+export function useInbox({ name, tasks, now }) {
+  const [readUpTo = 0, setReadUpTo] = useStored(`${name}: inbox read up to`, localStorage);
+  async function load(before) {
+    const found = await rows('log', { type: 'commented', limit: COMMENTS_MAX, from: before?.newest });
+    const mine = found.filter((each) => each.revision !== before?.newest && mentions(each.detail.text, name));
+    return { newest: found.at(-1)?.revision, items: [...mine.reverse(), ...(before?.items ?? [])] };
+  }
+  const comments = useLive(load, [name], onTypes('commented'));
+  const claims =
+    tasks.data?.items.filter((task) => task.claim?.holder === name && isOpen(task) && !isClaimed(task, now + WARNING_MS)) ?? [];
+  const unread = comments.data?.items.filter((each) => Date.parse(each.time) > readUpTo) ?? [];
+  return {
+    comments,
+    claims,
+    unread: unread.length + claims.length,
+    markRead: () => unread.length > 0 && setReadUpTo(Date.parse(unread[0].time)),
+  };
+}
+
+export function Inbox({ inbox, conflicts, now }) {
+  useEffect(() => void inbox.markRead(), [inbox.comments.data]);
+  const mention = ({ event, project, task, author, time, detail }) =>
+    html`<li key=${event}>
+      <${Link} to=${{ project, task }}>${text(detail.text)}<//>
+      <p class="hint">${text(author)} · ${text(project)} · ${when(time)}</p>
+    </li>`;
+  const claim = (task) =>
+    html`<li key=${task.id}>
+      <${Link} to=${{ task: task.id }}>${text(task.title)}<//>
+      <p class="hint">
+        ${isClaimed(task, now) ? t('Claimed until {0}', when(task.claim.until)) : t('Your claim ended on {0}', when(task.claim.until))}
+      </p>
+    </li>`;
+  const waiting = (all) =>
+    all.length > 0
+      ? html`<p><${Link} to=${toView('conflicts')}>${t('Waiting for a decision: {0}', all.length)}<//></p>`
+      : html`<${Empty}>${t('No conflict is waiting.')}<//>`;
+  return html`<h2>${t('Mentions')}</h2>
+    <${Loaded} state=${inbox.comments}
+      >${({ items }) => html`<${List} items=${items} empty=${t('Nobody has mentioned you.')}>${mention}<//>`}<//
+    >
+    <h2>${t('Claims that end')}</h2>
+    <${List} items=${inbox.claims} empty=${t('None of your claims in this project ends soon.')}>${claim}<//>
+    <h2>${t('Conflicts')}</h2>
+    <${Loaded} state=${conflicts}>${waiting}<//>`;
+}

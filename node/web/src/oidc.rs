@@ -1,0 +1,228 @@
+//! Asks an `OpenID` provider who somebody is: by the authorization code flow with PKCE (RFC 7636), or by the device flow (RFC 8628).
+//!
+//! The provider's addresses and keys are read for each sign-in, which is rare: new keys need no care, and a node starts without the provider.
+
+mod claims;
+
+use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
+use reqwest::{RequestBuilder, Url};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use sha2::{Digest, Sha256};
+use tokio::sync::Semaphore;
+use zyflow_client::Code;
+use zyflow_client::url::{failure_of, private_url};
+
+use crate::WITHIN;
+use crate::refusal::Refusal;
+
+const SCOPE: &str = "openid email profile";
+
+/// Bytes of an answer of the provider; a set of keys has some thousand.
+const ANSWER_BYTES_MAX: usize = 1 << 20;
+
+/// Calls of the provider at once. Anybody can cause one, so further ones are refused.
+const CALLS_MAX: usize = 32;
+
+/// An `OpenID` provider, and how its claims become names.
+pub struct Provider {
+    /// The provider, exactly as its tokens name it.
+    pub issuer: String,
+    /// What it calls the console.
+    pub client_id: String,
+    /// A public client has none.
+    pub client_secret: Option<String>,
+    /// The claim that names a person.
+    pub claim: String,
+    /// The claim has to end with `@` and this; the name is what stands before.
+    pub domain: Option<String>,
+}
+
+/// The secret of one sign-in, which the browser keeps. It is the verifier of PKCE; state and nonce follow from it.
+pub(crate) struct Attempt(pub(crate) String);
+
+impl Attempt {
+    pub(crate) fn new() -> Result<Self, Refusal> {
+        let mut secret = [0; 32];
+        getrandom::fill(&mut secret).map_err(|error| Refusal::new(Code::NodeFailed, error.to_string()))?;
+        Ok(Self(BASE64_URL_SAFE_NO_PAD.encode(secret)))
+    }
+
+    pub(crate) fn state(&self) -> String {
+        self.hash("state ")
+    }
+
+    fn nonce(&self) -> String {
+        self.hash("nonce ")
+    }
+
+    fn hash(&self, purpose: &str) -> String {
+        BASE64_URL_SAFE_NO_PAD.encode(Sha256::digest(format!("{purpose}{}", self.0)))
+    }
+}
+
+/// What somebody needs to sign in on another device.
+#[derive(Deserialize, Serialize)]
+pub(crate) struct Device {
+    #[serde(rename = "device_code")]
+    code: String,
+    user_code: String,
+    #[serde(alias = "verification_url")]
+    verification_uri: String,
+    interval: Option<u64>,
+}
+
+pub(crate) enum Polled {
+    /// `authorization_pending` or `slow_down`.
+    Waiting(String),
+    Named(String),
+}
+
+#[derive(Deserialize)]
+struct Discovery {
+    issuer: String,
+    authorization_endpoint: String,
+    token_endpoint: String,
+    jwks_uri: String,
+    userinfo_endpoint: Option<String>,
+    device_authorization_endpoint: Option<String>,
+}
+
+#[derive(Deserialize)]
+struct Tokens {
+    id_token: String,
+    access_token: String,
+}
+
+pub(crate) struct Oidc {
+    provider: Provider,
+    /// Or why there is none, which is told to whoever signs in.
+    http: Result<reqwest::Client, String>,
+    calls: Semaphore,
+}
+
+impl Oidc {
+    pub(crate) fn new(provider: Provider) -> Self {
+        let http = reqwest::Client::builder().timeout(WITHIN).redirect(reqwest::redirect::Policy::none()).build();
+        Self { provider, http: http.map_err(failure_of), calls: Semaphore::new(CALLS_MAX) }
+    }
+
+    /// The provider's page to which a browser is sent.
+    pub(crate) async fn page(&self, attempt: &Attempt, callback: &str) -> Result<Url, Refusal> {
+        let mut page = private_url(&self.discover().await?.authorization_endpoint).map_err(unusable)?;
+        page.query_pairs_mut().extend_pairs([
+            ("response_type", "code"),
+            ("scope", SCOPE),
+            ("client_id", &self.provider.client_id),
+            ("redirect_uri", callback),
+            ("state", &attempt.state()),
+            ("nonce", &attempt.nonce()),
+            ("code_challenge", &attempt.hash("")),
+            ("code_challenge_method", "S256"),
+        ]);
+        Ok(page)
+    }
+
+    pub(crate) async fn name_by_code(&self, attempt: &Attempt, code: &str, callback: &str) -> Result<String, Refusal> {
+        let found = self.discover().await?;
+        let form = [
+            ("grant_type", "authorization_code"),
+            ("code", code),
+            ("redirect_uri", callback),
+            ("code_verifier", &attempt.0),
+        ];
+        let tokens = parsed(self.post(&found.token_endpoint, &form).await?)?;
+        self.name(&found, &tokens, Some(&attempt.nonce())).await
+    }
+
+    pub(crate) async fn begin_device(&self) -> Result<Device, Refusal> {
+        let endpoint = self.discover().await?.device_authorization_endpoint;
+        let endpoint = endpoint.ok_or_else(|| unusable("it doesn't offer the device flow"))?;
+        parsed(self.post(&endpoint, &[("scope", SCOPE)]).await?)
+    }
+
+    pub(crate) async fn poll_device(&self, device_code: &str) -> Result<Polled, Refusal> {
+        let found = self.discover().await?;
+        let form = [("grant_type", "urn:ietf:params:oauth:grant-type:device_code"), ("device_code", device_code)];
+        let answer = self.post(&found.token_endpoint, &form).await?;
+        if let Some(reason @ ("authorization_pending" | "slow_down")) = answer["error"].as_str() {
+            return Ok(Polled::Waiting(reason.to_owned()));
+        }
+        self.name(&found, &parsed(answer)?, None).await.map(Polled::Named)
+    }
+
+    async fn name(&self, found: &Discovery, tokens: &Tokens, nonce: Option<&str>) -> Result<String, Refusal> {
+        let refused = |reason: String| Refusal::new(Code::Denied, format!("you weren't signed in: {reason}"));
+        let keys = self.call(self.request(reqwest::Method::GET, &found.jwks_uri)?).await?;
+        let mut said = claims::verified(&self.provider, &keys, &tokens.id_token, nonce).map_err(refused)?;
+        // Some providers put little more than the subject into the token.
+        if let (Err(_), Some(endpoint)) = (claims::name(&self.provider, &said), &found.userinfo_endpoint) {
+            let more =
+                self.call(self.request(reqwest::Method::GET, endpoint)?.bearer_auth(&tokens.access_token)).await?;
+            if more["sub"] == said["sub"] {
+                said = more;
+            }
+        }
+        claims::name(&self.provider, &said).map_err(refused)
+    }
+
+    async fn discover(&self) -> Result<Discovery, Refusal> {
+        let url = format!("{}/.well-known/openid-configuration", self.provider.issuer.trim_end_matches('/'));
+        let found: Discovery = parsed(self.call(self.request(reqwest::Method::GET, &url)?).await?)?;
+        if found.issuer != self.provider.issuer {
+            return Err(unusable(format!(
+                "it calls itself `{}`, which has to stand in console.oidc.issuer",
+                found.issuer
+            )));
+        }
+        Ok(found)
+    }
+
+    async fn post(&self, url: &str, form: &[(&str, &str)]) -> Result<Value, Refusal> {
+        let Provider { client_id, client_secret, .. } = &self.provider;
+        let mut request = self.request(reqwest::Method::POST, url)?.form(&[form, &[("client_id", client_id)]].concat());
+        if let Some(secret) = client_secret {
+            // RFC 6749, section 2.3.1.
+            let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+            request = request.basic_auth(encoded(client_id), Some(encoded(secret)));
+        }
+        self.call(request).await
+    }
+
+    fn request(&self, method: reqwest::Method, url: &str) -> Result<RequestBuilder, Refusal> {
+        Ok(self.http.as_ref().map_err(unusable)?.request(method, private_url(url).map_err(unusable)?))
+    }
+
+    async fn call(&self, request: RequestBuilder) -> Result<Value, Refusal> {
+        let _place = self
+            .calls
+            .try_acquire()
+            .map_err(|_| Refusal::new(Code::Overloaded, "too many people are signing in: try again"))?;
+        let mut answer = request.send().await.map_err(failure_of).map_err(unusable)?;
+        let mut body = Vec::new();
+        while let Some(chunk) = answer.chunk().await.map_err(failure_of).map_err(unusable)? {
+            body.extend(chunk);
+            if body.len() > ANSWER_BYTES_MAX {
+                return Err(unusable("its answer is too large"));
+            }
+        }
+        serde_json::from_slice(&body).map_err(|_| unusable(format!("it answered {} without JSON", answer.status())))
+    }
+}
+
+/// An answer, unless it is an error.
+fn parsed<T: DeserializeOwned>(answer: Value) -> Result<T, Refusal> {
+    if let Some(error) = answer["error"].as_str() {
+        let reason = answer["error_description"].as_str().unwrap_or(error);
+        return Err(Refusal::new(Code::Denied, format!("the provider didn't sign you in: {reason}")));
+    }
+    serde_json::from_value(answer).map_err(unusable)
+}
+
+fn unusable(reason: impl std::fmt::Display) -> Refusal {
+    Refusal::new(
+        Code::Connect,
+        format!("the OpenID provider can't be used: {reason}. `zyflow console` signs you in without it"),
+    )
+}
