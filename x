@@ -102,21 +102,27 @@ cmd_package() {
   "$CARGO_TARGET_DIR/release/examples/pages" "$pages"
   deploy/package.sh "$version" "$CARGO_TARGET_DIR/release" "$pages" "$out"
 }
-# The command line alone, which is the agent too, as one static program for any Linux on a machine like this one. Zig compiles its parts in C.
+# The command line alone, which is the agent too, as one static program for any Linux on each ARCH (x86_64, aarch64). Zig compiles its parts in C.
 cmd_portable() {
-  local out="${1:-$CARGO_TARGET_DIR/portable}" tools="$cache/zig" target
-  target="$(uname -m)-unknown-linux-musl"
+  local out="${1:-$CARGO_TARGET_DIR/portable}" tools="$cache/zig" arches=("${@:2}") arch target
+  [ "${#arches[@]}" -gt 0 ] || arches=(x86_64 aarch64)
+  for arch in "${arches[@]}"; do
+    case "$arch" in x86_64 | aarch64) ;; *) die "there is no static program for \`$arch\`: write x86_64 or aarch64" ;; esac
+  done
   command -v pip3 >/dev/null || die "pip3 is missing, which brings Zig: install python3-pip"
   if [ ! -x "$tools/bin/cargo-zigbuild" ]; then
     say "installing zig and cargo-zigbuild (once)"
     pip3 install --quiet --target "$tools" "ziglang==0.17.1" "cargo-zigbuild==0.24.1"
   fi
-  if command -v rustup >/dev/null; then rustup --quiet target add "$target"; fi
-  say "zyflow for $target"
-  env -u CC -u CXX -u RUSTFLAGS PYTHONPATH="$tools" PATH="$tools/bin:$PATH" CARGO_PROFILE_RELEASE_STRIP=true \
-    cargo-zigbuild zigbuild --release --locked -p zyflow-client --bin zyflow --target "$target"
-  install -D -m 755 "$CARGO_TARGET_DIR/$target/release/zyflow" "$out/zyflow"
-  say "it is $out/zyflow"
+  for arch in "${arches[@]}"; do
+    target="$arch-unknown-linux-musl"
+    if command -v rustup >/dev/null; then rustup --quiet target add "$target"; fi
+    say "zyflow for $target"
+    env -u CC -u CXX -u RUSTFLAGS PYTHONPATH="$tools" PATH="$tools/bin:$PATH" CARGO_PROFILE_RELEASE_STRIP=true \
+      cargo-zigbuild zigbuild --release --locked -p zyflow-client --bin zyflow --target "$target"
+    install -D -m 755 "$CARGO_TARGET_DIR/$target/release/zyflow" "$out/$arch/zyflow"
+    say "it is $out/$arch/zyflow"
+  done
 }
 # Cargo builds both programs with the tests, so that nothing is built twice.
 cmd_test() { say "tests"; cargo test --workspace --no-fail-fast "$@"; }
@@ -157,8 +163,8 @@ cmd_model() {
   ZYFLOW_MODEL_SCHEDULES="$((count / 20 + 1))" ZYFLOW_MODEL_SEED="$seed" \
     cargo test --release --quiet -p zyflow-checkout --lib model::world::a_day -- --nocapture
 }
-# A whole cluster in simulated time, so many hours of it.
-cmd_sim() { ZYFLOW_SIM_HOURS="${1:-1}" cargo test --quiet -p zyflow-tests --test sim; }
+# A whole cluster in simulated time, so many hours of it. Consensus and the rules of checkouts are generic, and so compiled with the test: it is optimised.
+cmd_sim() { ZYFLOW_SIM_HOURS="${1:-1}" cargo test --quiet --workspace --test sim --config profile.dev.package.zyflow-tests.opt-level=3; }
 # libFuzzer over parse, diff and merge, so many seconds each. Coverage by plain code generation flags: a stable compiler will do.
 cmd_fuzz() {
   local seconds="${1:-60}" host name found="$CARGO_TARGET_DIR/fuzz"
@@ -191,7 +197,7 @@ cmd_help() {
 ./x demo [--once]   three nodes on loopback with TLS and five checkouts; --once leads them through a script and exits 0 or 1
 ./x install [DIR]   builds zyflow and zyflowd (release) and copies them to ~/.local/bin or DIR
 ./x package [DIR]   a Debian package, a tar file and a container image (release build)
-./x portable [DIR]  zyflow alone as one static program, for machines that run an agent and no node
+./x portable [DIR [ARCH...]]  zyflow alone as one static program, for machines that run an agent and no node (x86_64 aarch64)
 ./x test            every test, doctests included
 ./x verify          the whole gate: format, clippy, tests, docs, cargo deny, tidy
 ./x bench           durable writes per second at 1, 64 and 256 clients (release build), then saves among 20 checkouts of 50 files

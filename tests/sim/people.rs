@@ -67,8 +67,8 @@ pub struct People {
     facts: Arc<Facts>,
     rng: StdRng,
     asked: Vec<(team::Ask, Answer)>,
-    /// The words in each file, when it was last looked at.
-    words_seen: Vec<Option<Vec<u64>>>,
+    /// What each file held when it was last looked at.
+    bytes_seen: Vec<Option<Vec<u8>>>,
     next: Duration,
     is_home: bool,
 }
@@ -85,8 +85,8 @@ impl People {
         let mut rng = StdRng::seed_from_u64(seed);
         let team = Team::new(machines.len(), rng.random(), plant).expect("invariant: the plants have the same names");
         ledger.book().plan = team.first_blocks();
-        let words_seen = vec![None; machines.len()];
-        Self { team, machines, ledger, facts, rng, asked: Vec::new(), words_seen, next: Duration::ZERO, is_home: false }
+        let bytes_seen = vec![None; machines.len()];
+        Self { team, machines, ledger, facts, rng, asked: Vec::new(), bytes_seen, next: Duration::ZERO, is_home: false }
     }
 
     /// What happens in one step of the simulation, which is at `now`.
@@ -112,10 +112,10 @@ impl People {
                 Some(_) | None => {}
             }
             let asked = self.team.step(at, now);
-            let words = self.team.words_at(at);
-            if words != self.words_seen[at] {
-                self.facts.note(&format!("the file of person {at} has the words {words:?}"));
-                self.words_seen[at] = words;
+            let bytes = self.team.bytes_at(at);
+            if bytes != self.bytes_seen[at] {
+                self.facts.note(&format!("the file of person {at} has the words {:?}", self.team.words_at(at)));
+                self.bytes_seen[at] = bytes;
             }
             for ask in asked {
                 self.facts.note(&format!("person {at} asks {:?} {:?}", ask.request, ask.body));

@@ -70,6 +70,8 @@ struct Person<C> {
     midway: Option<Duration>,
     /// Something has happened that the rules haven't looked at.
     is_stirred: bool,
+    /// Whether the rules say that all files are in agreement; `None` = they weren't asked since they last looked.
+    is_synced: Option<bool>,
 }
 
 impl<C: Cluster> Team<C> {
@@ -91,7 +93,7 @@ impl<C: Cluster> Team<C> {
         let person = |at: usize| {
             let site = Site::new(at, &book, &passed, &text, writers::encoding(noise >> (8 * (at % 8))));
             let site = Rc::new(RefCell::new(site));
-            Person { site, copy: None, starts: 0, midway: None, is_stirred: false }
+            Person { site, copy: None, starts: 0, midway: None, is_stirred: false, is_synced: None }
         };
         let people = (0..checkouts).map(person).collect();
         Some(Self { clock: ModelClock { begin: Instant::now(), passed }, people, book, is_last_saved: false })
@@ -115,6 +117,13 @@ impl<C: Cluster> Team<C> {
     /// The process of a checkout is gone, with all that isn't stored.
     pub fn stop(&mut self, at: usize) {
         self.people[at].copy = None;
+        self.people[at].is_synced = None;
+    }
+
+    /// What a checkout's file holds; `None` = there is no file.
+    #[must_use]
+    pub fn bytes_at(&self, at: usize) -> Option<Vec<u8>> {
+        self.people[at].site.borrow().bytes().map(<[u8]>::to_vec)
     }
 
     /// The words in a checkout's file, in order; `None` = there is no file.
@@ -170,6 +179,7 @@ impl<C: Cluster> Team<C> {
             // Git goes on with each look, and its last part is seen by the next one.
             person.is_stirred = copy.site.borrow().is_git_at_work();
             copy.look();
+            person.is_synced = None;
         }
         let run = (person.starts, copy.starts);
         let ask = |sent: crate::sync::flight::Sent| {
@@ -207,7 +217,7 @@ impl<C: Cluster> Team<C> {
         self.people.iter_mut().all(|person| {
             let is_quiet = !person.is_stirred && person.site.borrow().hints.is_empty();
             let is_synced = |copy: &mut Copy<C>| copy.states().iter().all(|state| *state == FileState::Synced);
-            is_quiet && person.copy.as_mut().is_some_and(is_synced)
+            is_quiet && *person.is_synced.get_or_insert_with(|| person.copy.as_mut().is_some_and(is_synced))
         })
     }
 
