@@ -7,6 +7,7 @@
 //! | `linearizable` | register | there is an order that explains all answers, found without looking at revisions |
 //! | `serializable` | append | the same for transactions, by their dependencies ([`adya`]) |
 //! | `set`, `watch`, `claims`, `bank`, `files`, `rights` | of that name | see their modules |
+//! | `identity` | files | a task keeps its id and its note, whatever happens to its line |
 //! | `available` | all | answers come again soon after each fault; not asked where there was none |
 //! | `coverage` | all | there were operations of each kind, and faults that did something: without them nothing was shown |
 //!
@@ -20,6 +21,7 @@ mod bank;
 mod claims;
 mod coverage;
 mod files;
+mod identity;
 mod linearizable;
 mod operations;
 mod order;
@@ -118,6 +120,9 @@ pub fn check(entries: &[Entry]) -> Vec<Verdict> {
     }
     if entries.iter().any(|entry| entry.workload.as_deref() == Some("files")) {
         verdicts.push(files::check(entries));
+    }
+    if entries.iter().any(|entry| entry.function == "note" || entry.function == "tasks") {
+        verdicts.push(identity::check(entries, &of("files")));
     }
     verdicts
 }

@@ -245,7 +245,11 @@ async fn perform(command: Command) -> anyhow::Result<ExitCode> {
 /// Each fault in a run of its own, by this program again, and one line about each.
 async fn all(test: &TestArgs, stopped: &CancellationToken) -> anyhow::Result<ExitCode> {
     let chosen = if test.faults.is_empty() {
-        let needs_more = |fault: &Fault| matches!(fault, Fault::Upgrade) && test.place.released.is_none();
+        let has_agents = test.agents > 0 && test.place.on.is_none();
+        let needs_more = |fault: &Fault| {
+            (*fault == Fault::Upgrade && test.place.released.is_none())
+                || (matches!(fault, Fault::Agent(_)) && !has_agents)
+        };
         Fault::ALL.into_iter().filter(|fault| !needs_more(fault)).collect()
     } else {
         faults(test)?
@@ -264,10 +268,11 @@ async fn all(test: &TestArgs, stopped: &CancellationToken) -> anyhow::Result<Exi
             continue;
         };
         let pause = results.recoveries.iter().map(|recovery| recovery.pause_ms).max().unwrap_or_default();
+        let back = results.recoveries.iter().map(|recovery| recovery.back_ms).max().unwrap_or_default();
         let (holds, times) = (results.holds(), results.recoveries.len());
         let answered = results.answered_percent.map(|percent| format!("{percent}%")).unwrap_or_default();
         lines.push(format!(
-            "{:<8} {:<30} {:>8} {times:>7} {pause:>9} ms {answered:>9}",
+            "{:<8} {:<30} {:>8} {times:>7} {pause:>9} ms {back:>9} ms {answered:>9}",
             word(holds),
             fault.name(),
             results.operations
@@ -275,7 +280,11 @@ async fn all(test: &TestArgs, stopped: &CancellationToken) -> anyhow::Result<Exi
         (worst, operations, count) = (worst.max(holds), operations + results.operations, count + times);
     }
     let mut out = std::io::stdout().lock();
-    writeln!(out, "\n{:<8} {:<30} {:>8} {:>7} {:>12} {:>9}", "holds", "fault", "done", "faults", "pause", "answered")?;
+    writeln!(
+        out,
+        "\n{:<8} {:<30} {:>8} {:>7} {:>12} {:>12} {:>9}",
+        "holds", "fault", "done", "faults", "pause", "back", "answered"
+    )?;
     lines.iter().try_for_each(|line| writeln!(out, "{line}"))?;
     writeln!(out, "{:<8} {:<30} {operations:>8} {count:>7}", word(worst), "all")?;
     Ok(code(worst))

@@ -1,5 +1,6 @@
-//! What can be done to the nodes of a [`World`]: each fault begins, is shown to have happened, and heals.
+//! What can be done to the nodes and agents of a [`World`]: each fault begins, is shown to have happened, and heals.
 
+mod agents;
 mod machines;
 mod members;
 mod packets;
@@ -10,6 +11,7 @@ use anyhow::Context;
 use futures::future::try_join_all;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::time::{Instant, sleep_until};
@@ -50,6 +52,18 @@ pub enum Place {
     Log,
     /// The tables.
     Tables,
+}
+
+/// What is done to a machine with an agent.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum AgentFault {
+    /// The agent is killed, and started again at the end.
+    Kill,
+    /// It reaches no node.
+    Partition,
+    /// What was not synced is lost, of the checkout and of what the agent remembers.
+    PowerCut,
 }
 
 /// What is done.
@@ -114,6 +128,8 @@ pub enum Fault {
     KeyRotation,
     /// A backup is made.
     Backup,
+    /// A machine that isn't a node is hit: the targets in the history are numbers of agents.
+    Agent(AgentFault),
 }
 
 /// Does all steps of a schedule, several at once where they overlap. Of each fault three entries tell: its function is [`Fault::name`], and its
@@ -137,14 +153,17 @@ pub async fn perform_all(world: &World, steps: &[Step], recorder: &Recorder) -> 
 
 async fn perform(world: &World, number: usize, step: &Step, recorder: &Recorder) -> anyhow::Result<()> {
     let seed = world.config().seed.wrapping_mul(1_000_003).wrapping_add(u64::try_from(number)?);
-    let hit = targets(world, &step.targets).await;
+    let mut random = StdRng::seed_from_u64(seed);
+    let hit = targets(world, &step.targets, &mut random).await;
     let end = Instant::now() + Duration::from_millis(step.lasts_ms);
-    let mut stage = Stage { world, recorder, fault: step.fault, hit, end, random: StdRng::seed_from_u64(seed) };
+    let mut stage = Stage { world, recorder, fault: step.fault, hit, end, random };
     stage.note("begins", None);
     let done = if stage.hit.is_empty() {
-        Done::Skipped("there is no such node now".to_owned())
+        Done::Skipped("there is no such machine now".to_owned())
     } else {
-        Box::pin(done(&mut stage)).await.with_context(|| format!("{} on nodes {:?}", step.fault.name(), stage.hit))?
+        Box::pin(done(&mut stage))
+            .await
+            .with_context(|| format!("{} on machines {:?}", step.fault.name(), stage.hit))?
     };
     match done {
         Done::Healed(detail) => stage.note("healed", Some(&detail)),
@@ -174,6 +193,7 @@ async fn done(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
         Fault::Snapshot => members::snapshot(stage).await,
         Fault::KeyRotation => members::new_key(stage).await,
         Fault::Backup => members::backup(stage).await,
+        Fault::Agent(fault) => agents::perform(stage, fault).await,
     }
 }
 
@@ -220,9 +240,10 @@ impl Stage<'_> {
     }
 }
 
-async fn targets(world: &World, targets: &Targets) -> Vec<u64> {
+async fn targets(world: &World, targets: &Targets, random: &mut StdRng) -> Vec<u64> {
     match targets {
         Targets::Nodes(nodes) => nodes.clone(),
+        Targets::AnyAgent => world.agent_numbers().choose(random).copied().into_iter().collect(),
         Targets::All => world.node_ids(),
         Targets::Leader => world.leader().await.into_iter().collect(),
         Targets::Followers => {
@@ -234,7 +255,7 @@ async fn targets(world: &World, targets: &Targets) -> Vec<u64> {
 
 impl Fault {
     /// Each of them once, with the numbers that they usually have.
-    pub const ALL: [Self; 24] = [
+    pub const ALL: [Self; 27] = [
         Self::Partition(Partition::One),
         Self::Partition(Partition::Halves),
         Self::Partition(Partition::Ring),
@@ -259,6 +280,9 @@ impl Fault {
         Self::Snapshot,
         Self::KeyRotation,
         Self::Backup,
+        Self::Agent(AgentFault::Kill),
+        Self::Agent(AgentFault::Partition),
+        Self::Agent(AgentFault::PowerCut),
     ];
 
     /// The one with this name, with the numbers that it usually has.
@@ -295,6 +319,9 @@ impl Fault {
             Self::Snapshot => "snapshot",
             Self::KeyRotation => "key-rotation",
             Self::Backup => "backup",
+            Self::Agent(AgentFault::Kill) => "agent-kill",
+            Self::Agent(AgentFault::Partition) => "agent-partition",
+            Self::Agent(AgentFault::PowerCut) => "agent-power-cut",
         }
     }
 
@@ -326,6 +353,9 @@ impl Fault {
             Self::Snapshot => "a node is away for so long that it gets a snapshot",
             Self::KeyRotation => "the data key changes",
             Self::Backup => "a backup is made",
+            Self::Agent(AgentFault::Kill) => "an agent is killed",
+            Self::Agent(AgentFault::Partition) => "an agent reaches no node",
+            Self::Agent(AgentFault::PowerCut) => "an agent's machine loses what was not synced, but for some pages",
         }
     }
 }

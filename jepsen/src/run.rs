@@ -151,16 +151,14 @@ async fn unless<T>(stopped: &CancellationToken, doing: impl Future<Output = anyh
 #[must_use]
 pub fn results(seed: u64, entries: &[Entry], mut verdicts: Vec<Verdict>, missing: Vec<String>) -> Results {
     verdicts.extend(checkers::check(entries));
-    let count = |kind: Kind| {
-        let is_one = |entry: &&Entry| matches!(entry.process, Process::Client(_)) && entry.kind == kind;
-        entries.iter().filter(is_one).count()
-    };
+    let is_in_doubt = |entry: &&Entry| matches!(entry.process, Process::Client(_)) && entry.kind == Kind::Info;
     let recoveries = checkers::recoveries(entries);
     Results {
         seed,
         verdicts,
-        operations: count(Kind::Ok),
-        in_doubt: count(Kind::Info),
+        // What watchers were told was asked for by nobody.
+        operations: checkers::operations(entries).iter().filter(|operation| operation.is_ok()).count(),
+        in_doubt: entries.iter().filter(is_in_doubt).count(),
         recoveries,
         answered_percent: checkers::answered_percent(entries),
         missing,
@@ -265,7 +263,7 @@ async fn progress(recorder: &Recorder, seconds: u64) -> std::convert::Infallible
     loop {
         tokio::time::sleep(PROGRESS_INTERVAL).await;
         let (operations, faults) = recorder.counts();
-        say(&format!("{} of {seconds} s: {operations} operations, {faults} faults", began.elapsed().as_secs()));
+        say(&format!("{} of {seconds} s: {operations} answers and events, {faults} faults", began.elapsed().as_secs()));
     }
 }
 

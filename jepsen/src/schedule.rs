@@ -51,7 +51,7 @@ pub struct Step {
     pub targets: Targets,
 }
 
-/// The nodes that a fault is done to.
+/// The machines that a fault is done to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Targets {
@@ -63,6 +63,8 @@ pub enum Targets {
     Followers,
     /// All.
     All,
+    /// No node, but one of the agents; the seed says which.
+    AnyAgent,
 }
 
 impl Schedule {
@@ -151,6 +153,7 @@ fn targets(fault: Fault, nodes: &[u64], random: &mut StdRng) -> Targets {
         | Fault::Distances { .. }
         | Fault::KeyRotation
         | Fault::Backup => Targets::All,
+        Fault::Agent(_) => Targets::AnyAgent,
         // Machines without a checkout, which are the last ones.
         Fault::Membership | Fault::BitFlips { .. } => {
             let last = nodes.get(nodes.len() / 2 + 1..).and_then(|last| last.choose(random));

@@ -1,8 +1,8 @@
 //! Our own cluster for chaos tests: real `zyflowd` processes and agents, each as if it were a machine of its own.
 //!
 //! ```text
-//!   machine 1 ─ node ─ disk ─ checkout      machine 4 ─ node ─ disk      laptop 1 ─ agent ─ checkout
-//!   machine 2 ─ node ─ disk ─ checkout      machine 5 ─ node ─ disk      laptop 2 ─ agent ─ checkout
+//!   machine 1 ─ node ─ disk ─ checkout      machine 4 ─ node ─ disk      laptop 1 ─ agent ─ disk ─ checkout
+//!   machine 2 ─ node ─ disk ─ checkout      machine 5 ─ node ─ disk      laptop 2 ─ agent ─ disk ─ checkout
 //!   machine 3 ─ node ─ disk ─ checkout      (may be wiped)
 //! ```
 //! Where root, namespaces and loop devices are to be had, each machine has a network namespace and an ext4 of its own. Elsewhere the nodes are
@@ -11,7 +11,7 @@
 //! A machine keeps its number when its node is replaced by one with a new id.
 
 mod agent;
-mod controls;
+pub mod controls;
 pub mod isolation;
 pub(crate) mod kernel;
 pub(crate) mod machine;
@@ -105,10 +105,10 @@ pub struct Checkout {
 
 /// What a machine leaves behind, for the checks that need it to be stopped.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NodeRemains {
-    /// The machine's number.
-    pub node: u64,
-    /// The data folder of its last node.
+pub struct MachineRemains {
+    /// What its log is called: the number of a node's machine, or `agent-1`.
+    pub name: String,
+    /// The data folder of its last node, or what its agent keeps for itself.
     pub data: PathBuf,
     /// What its processes said, one after the other.
     pub log: PathBuf,
@@ -118,9 +118,7 @@ pub struct NodeRemains {
 #[derive(Debug)]
 pub struct Remains {
     /// One for each machine.
-    pub nodes: Vec<NodeRemains>,
-    /// What each agent keeps for itself.
-    pub agents: Vec<PathBuf>,
+    pub machines: Vec<MachineRemains>,
     /// They stay mounted until this is dropped.
     _disks: Vec<LoopDisk>,
 }
@@ -281,14 +279,29 @@ impl World {
         }
         let stopped = futures::future::join_all(self.machines.iter().map(Machine::stop)).await;
         stopped.into_iter().collect::<anyhow::Result<()>>()?;
-        let remains = |machine: &Machine| NodeRemains {
-            node: machine.number,
+        let of_node = |machine: &Machine| MachineRemains {
+            name: machine.number.to_string(),
             data: machine.data().to_owned(),
             log: machine.log(),
         };
-        let nodes = self.machines.iter().map(remains).collect();
-        let agents = self.agents.iter().map(Agent::state).collect();
-        Ok(Remains { nodes, agents, _disks: self.machines.into_iter().filter_map(Machine::into_disk).collect() })
+        let of_agent = |agent: &Agent| MachineRemains {
+            name: format!("agent-{}", agent.number),
+            data: agent.state(),
+            log: agent.log().to_owned(),
+        };
+        let machines = self.machines.iter().map(of_node).chain(self.agents.iter().map(of_agent)).collect();
+        let disks = self.machines.into_iter().filter_map(Machine::into_disk);
+        Ok(Remains { machines, _disks: disks.chain(self.agents.into_iter().filter_map(Agent::into_disk)).collect() })
+    }
+
+    /// The numbers of the machines with an agent.
+    pub(crate) fn agent_numbers(&self) -> Vec<u64> {
+        (1..).take(self.agents.len()).collect()
+    }
+
+    pub(crate) fn agent(&self, number: u64) -> anyhow::Result<&Agent> {
+        let number = usize::try_from(number)?;
+        self.agents.iter().find(|agent| agent.number == number).with_context(|| format!("there is no agent {number}"))
     }
 
     pub(crate) fn machines(&self) -> &[Machine] {
@@ -473,7 +486,8 @@ impl World {
             let file = |ending| self.common.certificates.join(format!("client-laptop-{number}.{ending}"));
             let profile = Profile { cert: file("pem"), key: file("key"), ..self.profile.clone() };
             let namespace = self.switch.is_some().then(|| network::namespace_of_agent(number));
-            let agent = Agent::start(number, home, &profile, &self.config.zyflow, namespace).await?;
+            let disk = if self.switch.is_some() { disk(&home, &mut self.missing) } else { None };
+            let agent = Agent::start(number, home, disk, &profile, &self.config.zyflow, namespace).await?;
             self.agents.push(agent);
         }
         Ok(())
@@ -525,7 +539,7 @@ fn machines(config: &WorldConfig, nodes: u64, missing: &mut Vec<String>) -> anyh
             Addresses { peer: address(0), api: address(1), http: address(2) }
         };
         let folder = config.folder.join(format!("node-{number}"));
-        let disk = if is_isolated { disk(&folder, missing) } else { None };
+        let disk = if is_isolated { disk(&folder.join("disk"), missing) } else { None };
         let namespace = is_isolated.then(|| network::namespace_of_node(number));
         let program = config.released.clone().unwrap_or_else(|| config.zyflowd.clone());
         machines.push(Machine::new(number, folder, addresses, disk, namespace, program)?);
@@ -533,10 +547,8 @@ fn machines(config: &WorldConfig, nodes: u64, missing: &mut Vec<String>) -> anyh
     Ok(machines)
 }
 
-fn disk(folder: &Path, missing: &mut Vec<String>) -> Option<LoopDisk> {
-    let made = std::fs::create_dir_all(folder).map_err(anyhow::Error::from);
-    let made = made.and_then(|()| LoopDisk::create_unnamed(folder.join("disk.img"), folder.join("disk"), DISK_BYTES));
-    match made {
+fn disk(mount_point: &Path, missing: &mut Vec<String>) -> Option<LoopDisk> {
+    match LoopDisk::create_unnamed(mount_point.with_extension("img"), mount_point.to_owned(), DISK_BYTES) {
         Ok(disk) => Some(disk),
         Err(error) => {
             let reason = format!("{error:#}: power cuts and full disks are left out");

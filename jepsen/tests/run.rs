@@ -45,7 +45,7 @@ async fn all_holds_through_kills_partitions_and_power_cuts() -> anyhow::Result<(
     let text = std::fs::read_to_string(run.join("results.json")).with_context(|| said.clone())?;
     let results: Results = serde_json::from_str(&text)?;
     ensure!(results.holds() == Holds::Yes && output.status.success(), "{said}");
-    ensure!(results.operations > 500 && results.recoveries.len() >= 2, "{said}");
+    ensure!(results.operations > 250 && results.recoveries.len() >= 2, "{said}");
 
     // What a run leaves can be checked again, and read by other tools.
     let history = run.join("history.jsonl");
@@ -54,6 +54,23 @@ async fn all_holds_through_kills_partitions_and_power_cuts() -> anyhow::Result<(
     let lines = |path: &Path| anyhow::Ok(std::fs::read_to_string(path)?.lines().count());
     ensure!(lines(&history)? == lines(&run.join("history.edn"))?);
     ensure!(!run.join("world").exists(), "disks and certificates stay behind");
+    Ok(())
+}
+
+#[tokio::test]
+async fn files_hold_through_faults_of_agents() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let mut faults = vec!["agent-kill"];
+    match isolation::refusal() {
+        None => faults.extend(["agent-partition", "agent-power-cut"]),
+        Some(reason) => eprintln!("only kills are tried: {reason}"),
+    }
+    let mut arguments = vec!["--nodes", "3", "--agents", "1", "--seconds", "18", "--every", "2"];
+    arguments.extend(["--workload", "files", "--workload", "set", "--rate", "30"]);
+    arguments.extend(faults.iter().flat_map(|fault| ["--fault", fault]));
+    let output = timeout(ENDS_WITHIN, jepsen(folder.path(), &arguments)?.output()).await??;
+    let said = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+    ensure!(output.status.success() && said.contains(&format!("faults of {} kinds", faults.len())), "{said}");
     Ok(())
 }
 

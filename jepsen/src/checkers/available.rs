@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::{holds, unknown, violated};
+use crate::faults::Fault;
 use crate::history::{Entry, Kind, Process};
 use crate::verdict::Verdict;
 
@@ -30,7 +31,7 @@ pub struct Recovery {
 
 /// A change that was answered.
 fn is_answered_change(entry: &Entry) -> bool {
-    let reads = ["read", "event", "resume", "seen", "torn", "save", "try", "back"];
+    let reads = ["read", "event", "resume", "seen", "torn", "save", "try", "back", "tasks", "rewritten"];
     matches!(entry.process, Process::Client(_)) && entry.kind == Kind::Ok && !reads.contains(&entry.function.as_str())
 }
 
@@ -46,9 +47,13 @@ pub fn answered_percent(entries: &[Entry]) -> Option<u64> {
     let nodes: BTreeSet<u64> = entries.iter().filter(of_nodes).filter_map(|entry| entry.node).collect();
     // How many faults are at work, and how many of them hit no majority.
     let (mut at_work, mut small): (Vec<&Entry>, usize) = (Vec::new(), 0);
+    // Before the first answer and during the final reads nobody writes: that would make the quiet times look worse than they are.
+    let first = entries.iter().position(is_answered_change)?;
+    let last = entries.iter().rposition(|entry| matches!(entry.process, Process::Nemesis(_)))?;
     let (mut quiet, mut hit, mut since) = (Span::default(), Span::default(), 0);
-    for entry in entries {
+    for (at, entry) in entries[..=last].iter().enumerate() {
         match (at_work.len(), small) {
+            _ if at <= first => {}
             (0, _) => quiet.add(entry, since),
             (1, 1) => hit.add(entry, since),
             _ => {}
@@ -57,13 +62,18 @@ pub fn answered_percent(entries: &[Entry]) -> Option<u64> {
         if !matches!(entry.process, Process::Nemesis(_)) {
             continue;
         }
-        if entry.value["phase"] == "begun" && !is_open(&at_work, entry) {
+        if entry.value["phase"] == "begun" {
             at_work.push(entry);
-        } else if entry.value["phase"] == "healed" || entry.value["phase"] == "skipped" {
-            at_work.retain(|begun| !is_same(begun, entry));
+        } else if (entry.value["phase"] == "healed" || entry.value["phase"] == "skipped")
+            && let Some(over) = at_work.iter().position(|begun| is_same(begun, entry))
+        {
+            at_work.remove(over);
         }
-        let is_small =
-            |fault: &&&Entry| fault.value["targets"].as_array().is_some_and(|hit| hit.len() * 2 < nodes.len());
+        // Each kind of partition leaves a majority, also one that is done to all nodes.
+        let is_small = |fault: &&&Entry| {
+            matches!(Fault::named(&fault.function), Some(Fault::Partition(_)))
+                || fault.value["targets"].as_array().is_some_and(|hit| hit.len() * 2 < nodes.len())
+        };
         small = at_work.iter().filter(is_small).count();
     }
     let is_enough = quiet.nanos >= COMPARED_NS && hit.nanos >= COMPARED_NS && quiet.answers > 0;

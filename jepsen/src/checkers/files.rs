@@ -15,7 +15,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::{Operation, holds, operations, unknown, violated};
-use crate::faults::Fault;
+use crate::faults::{AgentFault, Fault};
 use crate::history::{Entry, Process};
 use crate::verdict::Verdict;
 
@@ -95,15 +95,20 @@ const GIT_UNSYNCED_NS: u64 = 30_000_000_000;
 
 /// When each machine lost its power.
 fn power_cuts(entries: &[Entry]) -> Vec<(String, u64)> {
-    let is_cut = |entry: &&Entry| {
-        let is_nemesis = matches!(entry.process, Process::Nemesis(_));
-        is_nemesis && entry.function == (Fault::PowerCut { torn: true }).name() && entry.value["phase"] == "begins"
+    let begins = entries.iter().filter(|entry| entry.value["phase"] == "begins");
+    begins.flat_map(|entry| without_power(entry).into_iter().map(|checkout| (checkout, entry.time))).collect()
+}
+
+/// The checkouts whose machines an entry is about, if it is one of a power cut.
+fn without_power(entry: &Entry) -> Vec<String> {
+    let Process::Nemesis(_) = entry.process else { return Vec::new() };
+    let keeper = match Fault::named(&entry.function) {
+        Some(Fault::PowerCut { .. }) => "node",
+        Some(Fault::Agent(AgentFault::PowerCut)) => "agent",
+        Some(_) | None => return Vec::new(),
     };
-    let machines = |entry: &Entry| {
-        let targets = entry.value["targets"].as_array().into_iter().flatten().filter_map(Value::as_u64);
-        targets.map(|target| (format!("node-{target}"), entry.time)).collect::<Vec<_>>()
-    };
-    entries.iter().filter(is_cut).flat_map(machines).collect()
+    let targets = entry.value["targets"].as_array().into_iter().flatten().filter_map(Value::as_u64);
+    targets.map(|target| format!("{keeper}-{target}")).collect()
 }
 
 /// Whether a power cut may have taken a save back before any node had read it, though its editor waited for the disk: git writes files anew without
@@ -168,18 +173,15 @@ const BACK_WITHIN_NS: u64 = 30_000_000_000;
 /// A file that wasn't whole. A disk without power can't be read, and one that has lost it may have an empty file, until its node is back.
 fn torn(entries: &[Entry]) -> Option<Verdict> {
     // Until when each machine is excused.
-    let mut off: BTreeMap<u64, u64> = BTreeMap::new();
+    let mut off: BTreeMap<String, u64> = BTreeMap::new();
     for entry in entries {
-        if let Process::Nemesis(_) = entry.process
-            && entry.function == (Fault::PowerCut { torn: true }).name()
-        {
-            let targets = entry.value["targets"].as_array().into_iter().flatten().filter_map(Value::as_u64);
+        for checkout in without_power(entry) {
             let until = if entry.value["phase"] == "healed" { entry.time + BACK_WITHIN_NS } else { u64::MAX };
-            off.extend(targets.map(|target| (target, until)));
+            off.insert(checkout, until);
         }
         if entry.function == "torn" && entry.workload.as_deref() == Some(NAME) {
             let checkout = entry.value["checkout"].as_str().unwrap_or_default();
-            if !off.iter().any(|(node, until)| checkout == format!("node-{node}") && entry.time < *until) {
+            if off.get(checkout).is_none_or(|until| entry.time >= *until) {
                 let file = entry.value["file"].as_str().unwrap_or_default();
                 return Some(violated(NAME, format!("{file} wasn't whole in {checkout}"), [entry.index]));
             }
@@ -201,6 +203,6 @@ fn seen(entry: &Entry) -> Option<Seen<'_>> {
     })
 }
 
-fn texts(value: &Value) -> impl Iterator<Item = &str> {
+pub(super) fn texts(value: &Value) -> impl Iterator<Item = &str> {
     value.as_array().into_iter().flatten().filter_map(Value::as_str)
 }

@@ -12,8 +12,9 @@ use crate::verdict::Verdict;
 
 const NAME: &str = "linearizable";
 
-/// How long all keys together may take.
+/// How long all keys together may take, and so much more for each operation: a long history isn't unknown for its length.
 const ALL_WITHIN: Duration = Duration::from_secs(40);
+const MORE_PER_OPERATION: Duration = Duration::from_millis(1);
 
 /// How long one search may take: a valid history of 200 operations takes milliseconds.
 const KEY_WITHIN: Duration = Duration::from_secs(5);
@@ -50,9 +51,10 @@ enum Found {
 
 pub(super) fn check(operations: &[&Operation<'_>]) -> Verdict {
     let (since, keys) = (Instant::now(), keys(operations));
+    let all_within = ALL_WITHIN + MORE_PER_OPERATION * u32::try_from(operations.len()).unwrap_or(u32::MAX);
     let mut late = 0;
     for (key, steps) in &keys {
-        let within = KEY_WITHIN.min(ALL_WITHIN.saturating_sub(since.elapsed()));
+        let within = KEY_WITHIN.min(all_within.saturating_sub(since.elapsed()));
         match search(steps, within) {
             Found::Order => {}
             Found::OutOfTime => late += 1,

@@ -251,6 +251,25 @@ fn files_keep_what_people_wrote_and_agree() {
     check("files", "files", Holds::Yes, &lost(cut));
     check("files", "files", Holds::No, &lost(""));
     check("files", "files", Holds::No, &lost(&(idle + cut)));
+
+    // Agent 1 isn't node 1.
+    let of_agent = lost(&cut.replace("power-cut", "agent-power-cut"));
+    check("files", "files", Holds::No, &of_agent);
+    check("files", "files", Holds::Yes, &of_agent.replace("node-1", "agent-1"));
+}
+
+#[test]
+fn a_task_keeps_its_id_and_its_note() {
+    let right = r#"1 invoke save {"file": "f", "adds": ["jz1"]}
+                   1 ok
+                   2 invoke note {"file": "f", "token": "jz1", "id": "5.0"}
+                   2 ok @6
+                   3 note tasks {"file": "f", "tasks": {"jz1": {"5.0": "jz1"}}}"#;
+    check("identity", "files", Holds::Yes, right);
+    for wrong in [r#"{"9.0": "jz1"}"#, r#"{"5.0": ""}"#] {
+        check("identity", "files", Holds::No, &right.replace(r#"{"5.0": "jz1"}"#, wrong));
+    }
+    check("identity", "files", Holds::Unknown, &right.replace("2 ok @6", "2 info"));
 }
 
 #[test]
@@ -286,6 +305,8 @@ fn answers_with_one_fault_are_compared_with_those_without() {
         answered_percent(&entries)
     };
     assert!(percent(3, &lines).is_some_and(|percent| (40..=60).contains(&percent)), "{:?}", percent(3, &lines));
+    let final_reads = "1 invoke read\n 1 ok [1] @5\n".repeat(20);
+    assert_eq!(percent(3, &(lines.clone() + &final_reads)), percent(3, &lines), "nobody writes at the end");
     assert_eq!(percent(2, &lines), None, "one of two nodes is no minority");
     assert_eq!(percent(3, &write.repeat(9)), None, "there was no fault");
 }

@@ -43,9 +43,9 @@ pub struct FaultCommands {
 /// Faults that have begun, and aren't healed: the number of their step, and whom they hit.
 pub(super) type Begun = Mutex<BTreeMap<usize, (Fault, Vec<u64>)>>;
 
-/// What faults are called.
+/// What the faults are called that commands can do: a deployment names no agents.
 pub(super) fn names() -> Vec<&'static str> {
-    Fault::ALL.iter().map(|fault| fault.name()).collect()
+    Fault::ALL.iter().filter(|fault| !matches!(fault, Fault::Agent(_))).map(|fault| fault.name()).collect()
 }
 
 pub(super) async fn perform_all(deployment: &Deployment, steps: &[Step], recorder: &Recorder) -> anyhow::Result<()> {
@@ -83,6 +83,7 @@ async fn targets(deployment: &Deployment, targets: &Targets) -> Vec<u64> {
     let all = deployment.nodes().iter().map(|node| node.id);
     match targets {
         Targets::Nodes(nodes) => nodes.clone(),
+        Targets::AnyAgent => Vec::new(),
         Targets::All => all.collect(),
         Targets::Leader => deployment.leader().await.into_iter().collect(),
         Targets::Followers => {

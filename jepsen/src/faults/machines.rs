@@ -120,6 +120,6 @@ pub(super) async fn slow_disk(stage: &mut Stage<'_>, by: Duration) -> anyhow::Re
     Ok(happened(usize::try_from(after - delayed)?, "slow syncs"))
 }
 
-fn happened(count: usize, what: &str) -> Done {
+pub(super) fn happened(count: usize, what: &str) -> Done {
     if count == 0 { Done::Skipped(format!("no {what}")) } else { Done::Healed(format!("{count} {what}")) }
 }

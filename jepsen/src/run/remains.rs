@@ -27,18 +27,16 @@ pub(super) async fn digests(place: &Place) -> Option<Verdict> {
     Some(Verdict { checker: "digests".to_owned(), holds, reason, counterexample: Vec::new() })
 }
 
-/// Looks at stopped nodes, and copies what they said to a folder.
+/// Looks at stopped nodes and agents, and copies what they said to a folder.
 pub(super) fn check(remains: &Remains, logs: &Path) -> anyhow::Result<Vec<Verdict>> {
     let (mut panicked, mut in_clear, mut bytes) = (Vec::new(), Vec::new(), 0);
-    for node in &remains.nodes {
-        std::fs::copy(&node.log, logs.join(format!("{}.log", node.node))).context("copy a node's log")?;
-        let said = std::fs::read_to_string(&node.log).context("read a node's log")?;
+    for machine in &remains.machines {
+        let name = format!("{}.log", machine.name);
+        std::fs::copy(&machine.log, logs.join(&name)).with_context(|| format!("copy {name}"))?;
+        let said = std::fs::read_to_string(&machine.log).with_context(|| format!("read {name}"))?;
         let panic = said.lines().find(|line| line.contains("panicked at"));
-        panicked.extend(panic.map(|line| format!("node {}: {line}", node.node)));
-        look_below(&node.data, &mut in_clear, &mut bytes)?;
-    }
-    for folder in &remains.agents {
-        look_below(folder, &mut in_clear, &mut bytes)?;
+        panicked.extend(panic.map(|line| format!("{name}: {line}")));
+        look_below(&machine.data, &mut in_clear, &mut bytes)?;
     }
     let verdict = |checker: &str, found: &[String], fine: String| Verdict {
         checker: checker.to_owned(),
@@ -47,7 +45,7 @@ pub(super) fn check(remains: &Remains, logs: &Path) -> anyhow::Result<Vec<Verdic
         counterexample: Vec::new(),
     };
     Ok(vec![
-        verdict("panics", &panicked, format!("none in the logs of {} nodes", remains.nodes.len())),
+        verdict("panics", &panicked, format!("none in the logs of {} nodes and agents", remains.machines.len())),
         verdict("sealed", &in_clear, format!("no task stands in clear in {} MiB of nodes and agents", bytes >> 20)),
     ])
 }
@@ -82,7 +80,8 @@ fn has_token(mut file: impl Read) -> std::io::Result<bool> {
         let is_token = |window: &[u8]| {
             window.starts_with(TOKEN.as_bytes()) && window[TOKEN.len()..].iter().all(u8::is_ascii_digit)
         };
-        if chunk[..filled].windows(width).any(is_token) {
+        // Most of a log is room that was set aside, all zeros.
+        if chunk[..filled].contains(&TOKEN.as_bytes()[0]) && chunk[..filled].windows(width).any(is_token) {
             return Ok(true);
         }
         // One may lie across two reads.

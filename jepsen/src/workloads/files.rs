@@ -6,11 +6,15 @@
 //! | `torn` | `{checkout, file, seen}`: a file wasn't whole while nobody but the node was writing to it |
 //! | `back` | tasks that had come back after the last save, and were deleted again: their tokens |
 //! | `seen` | `{checkout, file, digest, tokens, twice, conflicts}`: what stands in a file at the end, and in the conflicts about it. The checkout `cluster` is the text that the cluster has |
+//! | `rewritten` | a token: every other word of its line is replaced by the next save |
+//! | `note` | `{file, token, id}`: a task was given its token as its note |
+//! | `tasks` | `{file, tasks: {TOKEN: {ID: NOTE}}}`: the tasks of a file at the end, as the cluster has them |
 //!
-//! [`editor`] does the edits, [`text`] knows how the plans look, and [`git`] runs git in every other checkout.
+//! [`editor`] does the edits, [`notes`] writes the notes, [`text`] knows how the plans look, and [`git`] runs git in every other checkout.
 
 mod editor;
 mod git;
+mod notes;
 mod text;
 
 use std::collections::BTreeMap;
@@ -23,7 +27,9 @@ use anyhow::{Context, ensure};
 use futures::FutureExt as _;
 use serde_json::json;
 use tokio::task::{JoinSet, spawn_blocking};
+use zyflow_client::read::Row;
 use zyflow_machine::id::RecordId;
+use zyflow_machine::record::{Block, Change};
 
 use super::scene::Scene;
 use super::worker::{Failure, Worker};
@@ -68,6 +74,7 @@ pub(super) async fn start(scene: Arc<Scene>) -> anyhow::Result<Running> {
         };
         workers.spawn(edit(editor));
     }
+    workers.spawn(notes::write(Worker::new(&scene, Workload::Files, 0, 1), project, Arc::clone(&plans)));
     Ok(Running { workers, final_reads: final_reads(scene, project, places, plans).boxed() })
 }
 
@@ -142,6 +149,12 @@ async fn final_reads(scene: Arc<Scene>, project: RecordId, places: Vec<Arc<Place
                     let about = conflicts.get(plan).map_or(&[][..], Vec::as_slice);
                     worker.note("seen", editor::seen(checkout, plan, text, about), None);
                 }
+                for plan in plans.iter() {
+                    // Without it the checker says that it can't tell.
+                    if let Ok(tasks) = notes::read(&worker, project, plan).await {
+                        worker.note("tasks", tasks, None);
+                    }
+                }
                 return;
             }
             Err(_) if is_late => return,
@@ -179,23 +192,23 @@ async fn texts(worker: &Worker, project: RecordId, places: &[Arc<Place>], plans:
             texts.push((place.name.clone(), plan.clone(), text));
         }
     }
-    let failed = |error| Failure::of_read(&error);
-    let changes = worker.client().changes(worker.newest(), project).await.map_err(failed)?;
     for plan in plans {
-        let has_path = |change: &&zyflow_client::read::Row<Option<zyflow_machine::record::Change>>| {
-            change.record.as_ref().is_some_and(|change| change.path == *plan)
-        };
         let mut text = String::new();
-        if let Some(change) = changes.value.iter().find(has_path) {
-            let document = worker.client().document(worker.newest(), change.id).await.map_err(failed)?;
-            for block in document.value.blocks {
-                let record = &block.record;
-                text.extend([record.lead.as_str(), record.mark.value.as_str(), record.text.value.as_str()]);
-            }
+        for Row { record, .. } in blocks(worker, project, plan).await? {
+            text.extend([record.lead, record.mark.value, record.text.value]);
         }
         texts.push(("cluster".to_owned(), plan.clone(), text));
     }
     Ok(texts)
+}
+
+/// The blocks of a plan as the cluster has them; none where it has no such plan.
+async fn blocks(worker: &Worker, project: RecordId, plan: &str) -> Result<Vec<Row<Block>>, Failure> {
+    let failed = |error| Failure::of_read(&error);
+    let changes = worker.client().changes(worker.newest(), project).await.map_err(failed)?;
+    let has_path = |change: &&Row<Option<Change>>| change.record.as_ref().is_some_and(|change| change.path == plan);
+    let Some(change) = changes.value.iter().find(has_path) else { return Ok(Vec::new()) };
+    Ok(worker.client().document(worker.newest(), change.id).await.map_err(failed)?.value.blocks)
 }
 
 /// The tokens in all conflicts, open or settled, by their plans.

@@ -41,7 +41,7 @@ pub(crate) struct Met {
 
 /// The faults inside one node. They outlive its process.
 #[derive(Debug)]
-pub(crate) struct Controls {
+pub struct Controls {
     library: PathBuf,
     path: PathBuf,
     file: File,
@@ -49,7 +49,10 @@ pub(crate) struct Controls {
 
 impl Controls {
     /// Makes the file and the library in a folder.
-    pub(crate) fn create(folder: &Path) -> io::Result<Self> {
+    ///
+    /// # Errors
+    /// Where they can't be written.
+    pub fn create(folder: &Path) -> io::Result<Self> {
         let (library, path) = (folder.join("faults.so"), folder.join("faults"));
         std::fs::write(&library, LIBRARY)?;
         let file = OpenOptions::new().create(true).truncate(true).read(true).write(true).open(&path)?;
@@ -58,12 +61,16 @@ impl Controls {
     }
 
     /// The environment of a process that is to have them.
-    pub(crate) fn environment(&self) -> Vec<(&'static str, &Path)> {
+    #[must_use]
+    pub fn environment(&self) -> Vec<(&'static str, &Path)> {
         if LIBRARY.is_empty() { Vec::new() } else { vec![(PRELOAD, &self.library), (FILE, &self.path)] }
     }
 
     /// The wall clock is wrong by so much; 0 = it is right.
-    pub(crate) fn shift_clock(&self, ms: i64) -> io::Result<()> {
+    ///
+    /// # Errors
+    /// Where the file can't be written.
+    pub fn shift_clock(&self, ms: i64) -> io::Result<()> {
         self.write(Place::ClockNs, (ms.saturating_mul(1_000_000)).to_ne_bytes())
     }
 

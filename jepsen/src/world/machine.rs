@@ -303,7 +303,7 @@ impl Machine {
 }
 
 /// All files below a folder, with their sizes.
-fn files_below(folder: &Path, files: &mut Vec<(u64, PathBuf)>) -> anyhow::Result<()> {
+pub(super) fn files_below(folder: &Path, files: &mut Vec<(u64, PathBuf)>) -> anyhow::Result<()> {
     let mut entries = std::fs::read_dir(folder)?.collect::<Result<Vec<_>, _>>()?;
     entries.sort_by_key(std::fs::DirEntry::file_name);
     for entry in entries {

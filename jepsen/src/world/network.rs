@@ -1,5 +1,5 @@
 //! Two networks for the machines: one that nodes use among themselves, whose packets go through a [`Switch`] and its faults, and one for clients
-//! and agents, which always works.
+//! and agents, which works unless an agent is taken off it.
 //!
 //! ```text
 //!   network of nodes     10.1.0.N   a device whose packets this program carries
@@ -66,7 +66,8 @@ pub(crate) fn make(nodes: u64, agents: usize, seed: u64) -> anyhow::Result<Switc
     }
     std::fs::create_dir_all(NAMES)?;
     ip("link set lo up")?;
-    ip("link add clients type bridge")?;
+    // Without an address of its own a bridge takes one of its ports', which would change when an agent is taken off.
+    ip("link add clients address 02:00:00:00:00:01 type bridge")?;
     ip(&format!("addr add {OWN}/24 dev clients"))?;
     ip("link set clients up")?;
     let mut devices = BTreeMap::new();
@@ -87,6 +88,20 @@ pub(crate) fn make(nodes: u64, agents: usize, seed: u64) -> anyhow::Result<Switc
         join(&format!("agent-{agent}"), address.into())?;
     }
     Switch::start(devices, seed)
+}
+
+/// Puts an agent on the bridge, or takes it off. Its own interface stays up, so it learns of that only by silence.
+pub(crate) fn connect_agent(agent: usize, is_connected: bool) -> anyhow::Result<()> {
+    ip(&format!("link set agent-{agent} {}", if is_connected { "master clients" } else { "nomaster" }))
+}
+
+/// How many packets an agent has sent.
+pub(crate) fn packets_of_agent(agent: usize) -> anyhow::Result<u64> {
+    let (devices, name) = (std::fs::read_to_string("/proc/self/net/dev")?, format!("agent-{agent}:"));
+    // What it sends is received at this end: bytes first, then packets.
+    let counts = devices.lines().find_map(|line| line.trim_start().strip_prefix(&name));
+    let packets = counts.and_then(|counts| counts.split_whitespace().nth(1)?.parse().ok());
+    packets.with_context(|| format!("the system doesn't count the packets of agent {agent}"))
 }
 
 /// A namespace with one interface, in the network of clients.

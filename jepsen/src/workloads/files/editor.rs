@@ -108,7 +108,8 @@ impl Editor {
             (_, 0..3) => self.add(plan, 1),
             (_, 3) => self.add(plan, 5),
             (_, 4) => self.append(plan),
-            (_, 5..7) => self.reword(),
+            (_, 5) => self.reword(false),
+            (_, 6) => self.reword(true),
             (false, 7) => self.remove(),
             (false, 8 | 9) => self.cut_and_paste(plan),
             (false, 10) => self.put_elsewhere(),
@@ -153,12 +154,16 @@ impl Editor {
         self.own.push((plan, token));
     }
 
-    fn reword(&mut self) {
+    fn reword(&mut self, is_every_word: bool) {
         let place = Arc::clone(&self.place);
         let _turn = place.turn();
         let Some((plan, token)) = self.any().map(|at| self.own[at].clone()) else { return };
         let choice = self.choice();
-        if let Some(text) = self.read(plan).and_then(|text| text::reword(&text, &token, choice)) {
+        let edit = if is_every_word { text::rewrite } else { text::reword };
+        if let Some(text) = self.read(plan).and_then(|text| edit(&text, &token, choice)) {
+            if is_every_word {
+                self.worker.note("rewritten", json!(token), None);
+            }
             self.save(plan, &text, (&[], &[]));
         }
     }

@@ -89,8 +89,16 @@ pub(super) fn take(text: &str, token: &str) -> Option<(String, String)> {
     Some((text.split_inclusive('\n').filter(|line| !has(line)).collect(), line))
 }
 
-/// Other words in a line, and another mark.
+/// Another verb in a line, and another mark.
 pub(super) fn reword(text: &str, token: &str, choice: usize) -> Option<String> {
+    let (_, old) = take(text, token)?;
+    let thing = THINGS.iter().position(|thing| old.contains(thing))?;
+    let marked_verbs = 2 * VERBS.len();
+    rewrite(text, token, thing * marked_verbs + choice % marked_verbs)
+}
+
+/// Nothing of a line stays but its token. To whoever reads it, that is another task.
+pub(super) fn rewrite(text: &str, token: &str, choice: usize) -> Option<String> {
     let mark = if choice.is_multiple_of(2) { "x" } else { " " };
     let new = task(token, choice / 2).replacen("[ ]", &format!("[{mark}]"), 1);
     let (_, old) = take(text, token)?;
@@ -134,8 +142,9 @@ mod tests {
         let (left, line) = take(&text, &one).unwrap();
         assert_eq!(tokens(&left), BTreeSet::from([two.as_str()]));
         assert_eq!(tokens(&insert(&left, &line, 5)), tokens(&text));
-        let reworded = reword(&text, &one, 4).unwrap();
+        let reworded = reword(&text, &one, 28).unwrap();
         assert!(reworded.contains(&format!("- [x] Wash the torn door {one}\n")), "{reworded}");
+        assert!(rewrite(&text, &one, 28).unwrap().contains(&format!("- [x] Wash twenty steel pegs {one}\n")));
         assert_eq!(take(&left, &one), None);
     }
 
