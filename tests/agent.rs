@@ -1,5 +1,8 @@
 //! `zyflow agent`: a folder on a machine that isn't a node, through what happens to a laptop.
 
+#[path = "agent/bad_input.rs"]
+mod bad_input;
+
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -19,6 +22,8 @@ struct Laptop {
     profile: PathBuf,
     home: PathBuf,
     files: PathBuf,
+    /// What its programs are started with besides.
+    environment: Vec<(&'static str, PathBuf)>,
     agent: Option<Child>,
 }
 
@@ -37,13 +42,13 @@ impl Laptop {
         profile.key = certificates.join(format!("client-{name}.key"));
         let path = home.join("client.toml");
         std::fs::write(&path, toml::to_string(&profile)?)?;
-        Ok(Self { profile: path, home, files, agent: None })
+        Ok(Self { profile: path, home, files, environment: Vec::new(), agent: None })
     }
 
     fn command(&self, args: &[&str]) -> anyhow::Result<Command> {
         let mut command = Command::new(binary("zyflow")?);
         command.arg("--profile").arg(&self.profile).args(args).env("HOME", &self.home);
-        command.env_remove("XDG_STATE_HOME").env_remove("XDG_CONFIG_HOME");
+        command.env_remove("XDG_STATE_HOME").env_remove("XDG_CONFIG_HOME").envs(self.environment.clone());
         Ok(command)
     }
 
@@ -78,7 +83,13 @@ impl Laptop {
     }
 
     async fn until_status(&self, word: &str) -> anyhow::Result<()> {
-        until(word, || self.zyflow(&["agent", "status"]).is_ok_and(|said| said.out.contains(word))).await
+        self.until_status_has_any(&[word]).await
+    }
+
+    async fn until_status_has_any(&self, words: &[&str]) -> anyhow::Result<()> {
+        let status = || self.zyflow(&["agent", "status"]);
+        let is_said = || status().is_ok_and(|said| words.iter().any(|word| said.out.contains(word)));
+        until(&words.join(" or "), is_said).await.with_context(|| format!("{:?}", status()))
     }
 }
 

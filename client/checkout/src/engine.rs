@@ -13,6 +13,7 @@
 //! It decides nothing: `sync` does.
 
 mod claim;
+mod cloud;
 mod host;
 mod lasting;
 mod run;

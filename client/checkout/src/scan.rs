@@ -95,6 +95,8 @@ pub enum Found {
     Parked(Parked),
     /// It changed while it was read.
     Unstable,
+    /// Another program has it for itself: it can be read once that lets go.
+    Locked,
     /// A text.
     Text(Scanned),
 }
@@ -215,7 +217,7 @@ fn failed(error: &io::Error) -> Found {
     } else if platform::is_refused_link(error) {
         Found::Parked(Parked::NotAFile)
     } else if platform::is_held(error) {
-        Found::Unstable
+        Found::Locked
     } else {
         Found::Parked(Parked::Unreadable(error.to_string()))
     }

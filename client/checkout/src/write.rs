@@ -422,7 +422,7 @@ impl Writer<'_> {
             .map_err(failed("swap the file back"))?;
         match read(keep, temporary) {
             Found::Text(text) if text.bytes == bytes => Ok(Written::Changed),
-            Found::Text(_) | Found::Unstable | Found::Parked(_) => {
+            Found::Text(_) | Found::Unstable | Found::Locked | Found::Parked(_) => {
                 Ok(Written::Displaced { kept: self.put_away(path, (keep, folder), temporary)? })
             }
             Found::Absent => Ok(Written::Changed),

@@ -151,6 +151,7 @@ async fn status(context: &Context) -> Result<Report, Failure> {
             (_, Some(offline), _) => format!("offline: {offline}"),
             (Some(reason), None, _) | (None, None, Some(reason)) => reason.clone(),
         };
+        let state = [&[state], &found.notes[..]].concat().join("; ");
         items.push(json!({
             "path": found.path,
             "project": found.project,

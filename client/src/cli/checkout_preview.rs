@@ -49,6 +49,7 @@ pub(super) async fn preview(
                 outcome(file.as_str(), &scanned.text, &side, take)
             }
             Found::Parked(reason) => format!("left alone: {reason}"),
+            Found::Locked => "looked at again, as another program has locked it".to_owned(),
             Found::Unstable | Found::Absent => "looked at again, as it is changing now".to_owned(),
         };
         items.push(item(file.as_str(), &what));

@@ -11,7 +11,7 @@ use zyflow_machine::id::Revision;
 
 use super::claim::Claim;
 use super::host::{Here, open_parts};
-use super::{Error, Seams, Wishes};
+use super::{Error, Seams, Wishes, cloud};
 use crate::beneath::Root;
 use crate::cluster::{Cluster, ClusterError};
 use crate::config::Config;
@@ -40,6 +40,8 @@ pub(super) struct Engine<C> {
     /// What people are told is older than what is known.
     is_unpublished: bool,
     status_rest: Rest,
+    /// Another program seems to sync the folder too.
+    cloud_warning: Option<String>,
 }
 
 /// What the loop has waited for.
@@ -71,6 +73,7 @@ impl<C: Cluster> Engine<C> {
         let parts = open_parts(&config, root, wishes.clone(), seams)?;
         Ok(Self {
             author: config.author.as_str().into(),
+            cloud_warning: cloud::warning(&config.root),
             rules: Rules::open(config, Arc::clone(&cluster), parts, asked)?,
             _claim: claim,
             cluster,
@@ -151,7 +154,8 @@ impl<C: Cluster> Engine<C> {
         if self.is_unpublished {
             return;
         }
-        let status = self.rules.status();
+        let mut status = self.rules.status();
+        status.notes.extend(self.cloud_warning.clone());
         self.status.send_if_modified(|old| {
             let is_other = *old != status;
             *old = status;

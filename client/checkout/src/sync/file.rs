@@ -402,6 +402,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
                 file.state = FileState::Parked(reason.to_string());
                 return;
             }
+            Found::Locked => return self.retry(path, "another program has locked it".to_owned(), now),
             Found::Unstable => return file.hint(None, false, now, &timing),
         };
         let local = scanned.as_ref().map(|scanned| scanned.text.as_str());

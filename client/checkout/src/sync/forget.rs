@@ -80,7 +80,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     fn having(&mut self, texts: &Texts) -> Option<String> {
         let has_it = |name: &&String| match self.disk.look_at_kept(name) {
             Found::Text(found) => texts.are_in(&found.text),
-            Found::Unstable => true,
+            Found::Unstable | Found::Locked => true,
             Found::Absent | Found::Parked(_) => false,
         };
         if let Some(kept) = self.kept.keys().find(has_it) {

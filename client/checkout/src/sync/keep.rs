@@ -126,7 +126,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
                 }
                 _ if is_same && now >= kept.until => self.drop_kept(&name, now),
                 _ if is_same => kept.due = Some(kept.until),
-                Found::Text(_) | Found::Unstable | Found::Parked(_) => {
+                Found::Text(_) | Found::Unstable | Found::Locked | Found::Parked(_) => {
                     kept.is_pending = true;
                     kept.due = Some(now + self.config.timing.keep);
                     let path = kept.path.clone();
@@ -239,7 +239,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             Found::Absent => {
                 self.kept.remove(name);
             }
-            Found::Unstable => kept.due = Some(now + self.config.timing.quiet),
+            Found::Unstable | Found::Locked => kept.due = Some(now + self.config.timing.quiet),
             Found::Parked(reason) => {
                 tracing::warn!(path = path.as_str(), name, %reason, "replaced bytes can't be merged; they are kept");
                 kept.stick();
@@ -310,7 +310,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         };
         let known = match self.disk.look_at_kept(name) {
             Found::Text(text) if Keep::is_accounted(name, &text.digest) => Some(text.digest),
-            Found::Text(_) | Found::Absent | Found::Unstable | Found::Parked(_) => None,
+            Found::Text(_) | Found::Absent | Found::Unstable | Found::Locked | Found::Parked(_) => None,
         };
         self.keep_file(&path, name, None, known, now);
     }

@@ -48,7 +48,7 @@ pub enum ConnectError {
     /// Not our CA, expired, no TLS 1.3, or no TLS at all.
     #[error(
         "the TLS handshake with {address} failed: {source}; check that the address is a ZyFlow node of this cluster, that both \
-         sides have certificates of the same CA, and that none has expired"
+         sides have certificates of the same CA, and that each is valid by this machine's clock"
     )]
     Handshake {
         /// The address as given.

@@ -56,7 +56,7 @@ pub enum TlsError {
         path: PathBuf,
     },
     /// Over. Nobody accepts it.
-    #[error("the {what} {} expired at {not_after}: issue a new one (deploy/certificates.sh); a running node reads it by itself", path.display())]
+    #[error("the {what} {} expired at {not_after}, if this machine's clock is right: issue a new one (deploy/certificates.sh); a running node reads it by itself", path.display())]
     Expired {
         /// Which of the files.
         what: &'static str,
