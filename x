@@ -54,6 +54,30 @@ build_env() {
   export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-1}"
 }
 
+# Bundles the web console, which zyflowd takes in. Its files are replaced only where they differ, so that nothing is built again for nothing.
+console=node/web/console
+bundle() {
+  if ! command -v npm >/dev/null && ! command -v apt-get >/dev/null; then say "npm is missing, so the web console is left out"; return; fi
+  needs=("npm:npm"); setup
+  if [ ! "$console/node_modules/.package-lock.json" -nt "$console/package-lock.json" ]; then
+    say "installing the console's packages"
+    npm ci --prefix "$console" --ignore-scripts --no-audit --no-fund --loglevel=error >&2
+  fi
+  ZYFLOW_CONSOLE="$(realpath "$CARGO_TARGET_DIR")/console"; export ZYFLOW_CONSOLE
+  "$console/node_modules/.bin/esbuild" "$console/src/main.js" --bundle --minify --format=esm --charset=utf8 --log-level=warning --outdir="$ZYFLOW_CONSOLE/new"
+  install -C -m 644 "$ZYFLOW_CONSOLE"/new/* "$ZYFLOW_CONSOLE"
+}
+# in_browser FOLDER ARGS: runs Node.js with Chromium, and with the programs that were built in that folder of the target.
+in_browser() {
+  needs=("npm:npm" "${CHROMIUM:-chromium}:chromium"); setup
+  ZYFLOW_PROGRAMS="$CARGO_TARGET_DIR/$1" ZYFLOW_SCREENSHOTS="$CARGO_TARGET_DIR/screenshots" timeout --foreground 15m node "${@:2}"
+}
+console_tests() {
+  local file
+  say "the console in Chromium; screenshots go to $CARGO_TARGET_DIR/screenshots"
+  for file in "$console"/tests/*.test.js; do in_browser debug --test-reporter=spec "$file"; done
+}
+
 deny() {
   local root="$cache/tools"
   if ! "$root/bin/cargo-deny" --version 2>/dev/null | grep -q "$deny_version"; then
@@ -71,6 +95,7 @@ binaries() {
     say "first build: RocksDB, SQLite and 400 Rust libraries, about 14 minutes on two cores; later builds take seconds"
     say "then: $2"
   fi
+  bundle
   cargo build --profile "$1" -p zyflow-node -p zyflow-client --bins "${@:3}"
 }
 # measure NAME ARGS: runs an example of tests/, built at once with the programs that it measures.
@@ -95,7 +120,7 @@ cmd_install() {
 }
 # A Debian package, a tar file and a container image, in DIR.
 cmd_package() {
-  needs=("umoci:umoci" "dpkg-deb:dpkg"); setup
+  needs=("umoci:umoci" "dpkg-deb:dpkg" "npm:npm"); setup
   local out="${1:-$CARGO_TARGET_DIR/package}" version pages="$CARGO_TARGET_DIR/pages"
   version="$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Cargo.toml)"
   binaries release "they are packed" -p zyflow-jepsen -p zyflow-tests --example pages
@@ -125,10 +150,17 @@ cmd_portable() {
   done
 }
 # Cargo builds both programs with the tests, so that nothing is built twice.
-cmd_test() { say "tests"; cargo test --workspace --no-fail-fast "$@"; }
+cmd_test() {
+  bundle
+  say "tests"; cargo test --workspace --no-fail-fast "$@"
+  [ $# -gt 0 ] || console_tests
+}
+cmd_console() { binaries dev "the console is tested"; console_tests; }
 cmd_bench() {
   case "${1:-}" in
-    --agents | --join | --rights | --files | --delays) measure "${1#--}" "${@:2}" ;;
+    --agents | --join | --rights | --files | --delays | --hangs | --overhead) measure "${1#--}" "${@:2}" ;;
+    # With an example, so that the libraries are those of the other measurements and need no second build.
+    --console) binaries release "the measurements" -p zyflow-tests --example overhead; in_browser release "$console/tests/bench.js" "${@:2}"; return ;;
     --distance | --flapping) exec cargo run --release --quiet -p zyflow-raft --example "${1#--}" -- "${@:2}" ;;
   esac
   binaries release "the measurements"
@@ -183,7 +215,8 @@ cmd_fuzz() {
 cmd_verify() {
   room
   needs=("mkntfs:ntfs-3g" "promtool:prometheus"); setup
-  say "format"; cargo fmt --all --check
+  bundle
+  say "format"; cargo fmt --all --check; "$console/node_modules/.bin/prettier" --check --log-level warn "$console"/{src,tests}
   say "clippy"; cargo clippy --workspace --all-targets --quiet -- -D warnings
   cargo clippy -p zyflow-node --features planted --quiet -- -D warnings
   cmd_test
@@ -199,6 +232,7 @@ cmd_help() {
 ./x package [DIR]   a Debian package, a tar file and a container image (release build)
 ./x portable [DIR [ARCH...]]  zyflow alone as one static program, for machines that run an agent and no node (x86_64 aarch64)
 ./x test            every test, doctests included
+./x console         only the tests of the web console, in Chromium, with screenshots
 ./x verify          the whole gate: format, clippy, tests, docs, cargo deny, tidy
 ./x bench           durable writes per second at 1, 64 and 256 clients (release build), then saves among 20 checkouts of 50 files
 ./x bench --reads   queries and lists of now and of the past, as ratios (release build)
@@ -208,6 +242,8 @@ cmd_help() {
 ./x bench --files [N...]  seconds, processor time and memory until N task files are on a second machine (100 1000 10000);
                       --pull: one `git pull` in 20 checkouts; --tree: 100 task files among 500,000 others
 ./x bench --rights    what rights cost: writes and reads a second with 100,000 grants, as ratios to a cluster without rights
+./x bench --console [N]  how long the board takes to show N tasks (10,000), and a change that was made elsewhere
+./x bench --overhead  what metrics and traces cost; --hangs: commits and saves while a disk, a mount, a query and a webhook hang (root)
 ./x bench --delays    the longest that heartbeats and commits wait while large things are done (release build)
 ./x bench --distance [MS...]  writes, and pauses after a leader's death, among five nodes that far apart (0 100 200 400; release build)
 ./x bench --flapping [N]  the longest pauses of writers while links go up and down every second, N times (20; release build)

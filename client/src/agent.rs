@@ -293,6 +293,13 @@ impl AgentHome {
         following
     }
 
+    /// Ends the pauses of those that wait to call a node again.
+    fn call_again(&self) {
+        for following in self.projects().values().filter_map(Weak::upgrade) {
+            following.link.call_again.notify_waiters();
+        }
+    }
+
     /// How the connections stand, by project.
     fn standings(&self) -> Vec<(String, Standing)> {
         let projects = self.projects();

@@ -132,7 +132,12 @@ async fn read(channel: Channel, requests: mpsc::Receiver<ProposeRequest>, waitin
 /// Hands out answers until the stream ends, and says why it did.
 async fn answers(channel: Channel, requests: mpsc::Receiver<ProposeRequest>, waiting: &Mutex<Waiting>) -> Status {
     let mut client = ProposeClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let mut stream = match client.propose(ReceiverStream::new(requests)).await {
+    let mut call = tonic::Request::new(ReceiverStream::new(requests));
+    // How a script or a CI job that is traced hands its span to the programs that it starts.
+    if let Some(parent) = std::env::var("TRACEPARENT").ok().and_then(|parent| parent.parse().ok()) {
+        call.metadata_mut().insert("traceparent", parent);
+    }
+    let mut stream = match client.propose(call).await {
         Ok(response) => response.into_inner(),
         Err(status) => return status,
     };

@@ -17,7 +17,7 @@ use tokio::runtime::Handle as Runtime;
 use zyflow_checkout::{CheckoutStatus, Cluster, Config, StateSeal, Timing, WritePolicy};
 use zyflow_checkouts::answers::Wishes;
 use zyflow_checkouts::list::{Binding, List};
-use zyflow_checkouts::{CheckoutsError, Home, folder_at};
+use zyflow_checkouts::{CheckoutsError, Home, ask_disk, folder_at};
 use zyflow_crypto::Role;
 use zyflow_machine::id::Revision;
 use zyflow_machine::signature::of_checkout;
@@ -95,7 +95,7 @@ pub async fn start(setup: Setup) -> Result<Checkouts, CheckoutsError> {
     Checkouts::start(NodeHome { setup, list: list.clone(), owners }, list, runtime).await
 }
 
-/// Binds a folder to a project and starts its engine.
+/// Binds a folder to a project and starts its engine, or gives a bound one another policy. Gives the path that it is bound under.
 ///
 /// # Errors
 /// [`CheckoutsError`]; nothing has changed then.
@@ -106,19 +106,21 @@ pub async fn add(
     reach: Reach,
     wishes: Wishes,
     owner: Asker,
-) -> Result<(), CheckoutsError> {
+) -> Result<PathBuf, CheckoutsError> {
     let home = checkouts.home();
     let engine = |reason: String| CheckoutsError::Engine { path: path.into(), reason };
-    let (asked, roots) = (path.to_owned(), (reach == Reach::BelowRoots).then(|| home.setup.roots.clone()));
-    // A path may lead to a disk that doesn't answer.
-    let found = home.setup.runtime.spawn_blocking(move || {
-        let needs_admin = |reason: String| CheckoutsError::NeedsAdmin { path: asked.clone(), reason };
-        folder_at(&asked, |found| match &roots {
+    let roots = (reach == Reach::BelowRoots).then(|| home.setup.roots.clone());
+    let found = ask_disk(path, move |asked| {
+        let needs_admin = |reason: String| CheckoutsError::NeedsAdmin { path: asked.into(), reason };
+        folder_at(asked, |found| match &roots {
             Some(roots) => roots.check(found).map_err(|reason| needs_admin(reason.to_string())),
             None => Ok(()),
         })
     });
-    let root = found.await.map_err(|error| engine(error.to_string()))??;
+    let root = found.await??;
+    if wishes.only_policy {
+        return checkouts.set_policy(&root, wishes.policy).await.map(|()| root);
+    }
     let known = (home.setup.connect)(None).project(project).map_err(|error| engine(error_chain(&error)))?;
     if known.is_none() {
         return Err(CheckoutsError::NoProject(project.to_owned()));
@@ -127,10 +129,10 @@ pub async fn add(
         Reach::Anywhere => STATE_ANYWHERE,
         Reach::BelowRoots => STATE_BELOW_ROOTS,
     };
-    let binding = Binding::new(root, project, wishes.policy, wishes.convention, kind);
+    let binding = Binding::new(root.clone(), project, wishes.policy, wishes.convention, kind);
     let state = binding.state.clone();
     // Before the checkout is bound, so that there is never one without its owner.
-    checkouts.add(binding, wishes.take, |others| home.set_owner(state, &owner, others)).await
+    checkouts.add(binding, wishes.take, |others| home.set_owner(state, &owner, others)).await.map(|()| root)
 }
 
 /// Which checkouts still remember what was forgotten by a revision, and why. What was remembered for those that are removed is deleted.

@@ -23,6 +23,7 @@ use zyflow_storage::tables::{Tables, TablesError};
 use crate::metrics::{Metrics, Stage};
 use crate::rights::{Asker, Rights};
 use crate::touched::TouchedLog;
+use crate::traces::{self, Parent, Proposal};
 
 /// How long one proposal of a checkout waits for its outcome before the checkout is told to ask again: long enough for an
 /// election, short enough that the status says soon that the cluster is out of reach.
@@ -74,11 +75,15 @@ impl Cluster for NodeCluster {
         let command = Command { request, author, body };
         let deadline = Instant::now() + PROPOSE_TIMEOUT;
         let _timed = Metrics::time_command(&command.body);
-        if let Some(owner) = &self.owner {
-            let proposed = self.rights.propose_as_signed(owner, command, deadline).await;
-            return proposed.map_err(|error| ClusterError::Unavailable(error.to_string()));
-        }
-        self.consensus.propose(command, deadline).await.map_err(|error| ClusterError::Unavailable(error.to_string()))
+        let span = Proposal::begin(&command.body, Parent::default());
+        let outcome = match &self.owner {
+            Some(owner) => {
+                self.rights.propose_as_signed(owner, command, deadline).await.map_err(|error| error.to_string())
+            }
+            None => self.consensus.propose(command, deadline).await.map_err(|error| error.to_string()),
+        };
+        span.end(outcome.as_ref().ok());
+        outcome.map_err(ClusterError::Unavailable)
     }
 
     async fn propose_saved(
@@ -98,9 +103,10 @@ impl Cluster for NodeCluster {
 
     fn wrote(&self, change: RecordId, since: Revision) {
         let touched = self.touched.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(ClusterTime(millis)) = touched.first_time(change, since) {
+        if let Some((_, ClusterTime(millis))) = touched.of_change(change, since).next() {
             Metrics::time_sync_since(Stage::Written, SystemTime::UNIX_EPOCH + Duration::from_millis(millis));
         }
+        traces::wrote(change, touched.of_change(change, since));
     }
 
     fn project(&self, name: &str) -> Result<Option<(RecordId, Project)>, ClusterError> {

@@ -11,6 +11,7 @@ pub use console::{Console, Oidc};
 use serde::{Deserialize, Deserializer, de::Error as _};
 use std::fmt;
 use std::net::SocketAddr;
+use std::num::NonZeroU64;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 use std::time::Duration;
@@ -35,6 +36,9 @@ pub struct Config {
     /// What is logged.
     #[serde(default)]
     pub log: Log,
+    /// Where traces are sent.
+    #[serde(default)]
+    pub traces: Option<Traces>,
     /// Bounds.
     #[serde(default)]
     pub limits: Limits,
@@ -259,6 +263,32 @@ pub struct Http {
     /// Whether metrics are shown only to whoever has a token that may read the whole cluster.
     #[serde(default)]
     pub require_token: bool,
+    /// Whether calls are counted and timed. Without that, `/metrics` has only what can be read from the state.
+    #[serde(default = "Http::measure")]
+    pub measure: bool,
+}
+
+impl Http {
+    fn measure() -> bool {
+        true
+    }
+}
+
+/// A collector of traces.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Traces {
+    /// Where it takes OTLP over HTTP, `http://HOST:4318/v1/traces`.
+    pub endpoint: String,
+    /// One of so many revisions is traced; the same on every node.
+    #[serde(default = "Traces::one_in")]
+    pub one_in: NonZeroU64,
+}
+
+impl Traces {
+    fn one_in() -> NonZeroU64 {
+        NonZeroU64::MIN
+    }
 }
 
 /// What is logged, to standard error.
@@ -481,6 +511,11 @@ impl Config {
             vault.check()?;
         }
         self.console.check()?;
+        if let Some(Traces { endpoint, .. }) = &self.traces
+            && !endpoint.parse().is_ok_and(|uri: hyper::Uri| matches!(uri.scheme_str(), Some("http" | "https")))
+        {
+            return Err(("traces.endpoint", format!("`{endpoint}`: write http://HOST:4318/v1/traces")));
+        }
         let advertised = [("peer.advertise", &self.peer.advertise), ("api.advertise", &self.api.advertise)];
         let join = self.join.iter().map(|join| ("join.advertise", &join.advertise));
         for (key, advertise) in advertised.into_iter().chain(join) {
@@ -591,6 +626,7 @@ mod tests {
             ("# url = \"https://tasks.example.com", "url = \"https://example.com/tasks", "without a path"),
             ("# listen = \"0.0.0.0:7443", "listen = \"0.0.0.0:7443", "console.url: write the address"),
             ("# cert = ", "cert = ", "console.cert: give"),
+            ("# [traces]", "[traces]\nendpoint = \"collector:4317\"", "traces.endpoint: `collector:4317`: write"),
             ("id = 1", "", "missing field `id`"),
             ("\"127.0.0.1:7101\"", "\"localhost\"", "invalid socket address"),
             ("advertise = \"127.0.0.1:7201\"", "advertise = \"nowhere\"", "api.advertise: `nowhere` is not HOST:PORT"),

@@ -11,6 +11,7 @@ use tokio::sync::{mpsc, watch};
 use zyflow_api::ApiError;
 use zyflow_api::v1::{self, ErrorCode};
 use zyflow_crypto::{AccessToken, Connector, Role as Certificate, read_private_file};
+use zyflow_machine::record::Role;
 use zyflow_web::{Credential, Host, Provider, Settings, Web};
 
 use crate::config::Config;
@@ -98,8 +99,8 @@ impl Host for NodeHost {
         self.rights.redeem(&link.token, link.is_near).await
     }
 
-    async fn admit(&self, name: &str) -> Result<AccessToken, ApiError> {
-        self.rights.admit(name).await
+    async fn admit(&self, name: &str, most: Role) -> Result<AccessToken, ApiError> {
+        self.rights.admit(name, most).await
     }
 
     async fn sign_out(&self, session: &Credential) -> Result<(), ApiError> {

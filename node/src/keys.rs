@@ -26,6 +26,7 @@ use zyflow_machine::level::Level;
 use zyflow_raft::{Consensus, KeyHolder, KeysAsked, KeysHeld, NodeId};
 use zyflow_storage::log::LogHandle;
 
+use crate::breaker::Breaker;
 use crate::checkouts::error_chain;
 use crate::config::Config;
 
@@ -105,6 +106,8 @@ pub struct Keys {
     fetched: Mutex<BTreeMap<KeyId, Instant>>,
     /// Held while the key changes.
     changing: AsyncMutex<()>,
+    /// That of the vault, where the key comes from one.
+    pub(crate) breaker: Option<Breaker>,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -141,8 +144,8 @@ impl Keys {
         files: Handle,
     ) -> Arc<Self> {
         let (needs, fetched, changing) = (Mutex::default(), Mutex::default(), AsyncMutex::default());
-        let config = config.clone();
-        let keys = Arc::new(Self { config, store, lineage, consensus, log, files, needs, fetched, changing });
+        let (config, breaker) = (config.clone(), config.vault.is_some().then(|| Breaker::new("vault")));
+        let keys = Arc::new(Self { config, store, lineage, consensus, log, files, needs, fetched, changing, breaker });
         let holder: Arc<dyn KeyHolder> = Arc::<Self>::clone(&keys);
         keys.consensus.answer_for_keys(holder);
         keys
@@ -172,6 +175,7 @@ impl Keys {
         let mut hangup = signal(SignalKind::hangup()).ok();
         let (mut missing, mut newer) = (self.store.ring().missing(), self.store.ring().newer());
         let (mut changed, mut sealed_with) = (source::changed(&self.config), self.active().id());
+        let mut is_due = false;
         loop {
             let hung_up = async {
                 match &mut hangup {
@@ -188,9 +192,10 @@ impl Keys {
             };
             // Once the key has changed, what the key file has may be worth more than before.
             let (now, active) = (source::changed(&self.config), self.active().id());
-            if is_told || now != changed || active != sealed_with {
-                (changed, sealed_with) = (now, active);
-                self.read_again().await;
+            is_due |= now != changed || active != sealed_with;
+            (changed, sealed_with) = (now, active);
+            if is_told || (is_due && self.breaker.as_ref().is_none_or(Breaker::lets_through)) {
+                is_due = !self.read_again().await;
             }
             if !missing.borrow_and_update().is_empty() {
                 self.fetch().await;
@@ -225,12 +230,23 @@ impl Keys {
         }
     }
 
-    /// The key file has changed.
-    async fn read_again(self: &Arc<Self>) {
-        let ring = match source::load_now(&self.config).await {
-            Ok(ring) => ring,
-            Err(error) => return warn!(error = %error_chain(&error), "the key file has changed and can't be used"),
-        };
+    /// Reads the key file, or asks the vault. `false` = the vault failed, and is to be asked again.
+    async fn read_again(self: &Arc<Self>) -> bool {
+        match (source::load_now(&self.config).await, &self.breaker) {
+            (Ok(ring), breaker) => {
+                breaker.iter().for_each(Breaker::close);
+                self.take_given(ring).await;
+            }
+            (Err(error), None) => warn!(error = %error_chain(&error), "the key file has changed and can't be used"),
+            (Err(error), Some(breaker)) => {
+                breaker.failed(&error_chain(&error));
+                return false;
+            }
+        }
+        true
+    }
+
+    async fn take_given(self: &Arc<Self>, ring: zyflow_crypto::KeyRing) {
         let (of_file, mut others) = (ring.active(), ring.all());
         others.retain(|key| key.id() != of_file.id());
         let missing = self.store.ring().missing().borrow().clone();

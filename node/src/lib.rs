@@ -3,12 +3,13 @@
 //! [`config`] is read once, [`run`] wires everything and stops it again. [`services`] translate between the wire and the
 //! handles of consensus and tables; [`checkouts`] keeps the working copies on this machine, each of which sees the cluster
 //! through a [`cluster::NodeCluster`]; [`rights`] says who may do what, [`roots`] which folders everybody may bind. [`cache`] keeps answers. `feeds` tells workstations what happens in their projects. [`webhook`] tells a webhook of conflicts, mentions and claims, `console` connects the web console, [`audit`] compares
-//! digests with the other nodes. [`backup`] verifies and restores backups while no node runs. [`http`], [`metrics`] and [`telemetry`] show how it is doing.
+//! digests with the other nodes. [`backup`] verifies and restores backups while no node runs. [`http`], [`metrics`], `traces` and [`telemetry`] show how it is doing. A [`breaker`] stands before each outside service.
 //!
 //! Nothing is decided here: not the order of changes (raft), not what a command does (machine), not what an edit means (spec).
 
 pub mod audit;
 pub mod backup;
+pub mod breaker;
 pub mod cache;
 pub mod certificates;
 pub mod check;
@@ -33,5 +34,6 @@ pub mod services;
 pub mod stream;
 pub mod telemetry;
 mod touched;
+mod traces;
 pub mod upgrade;
 pub mod webhook;

@@ -35,8 +35,10 @@ const CONFLICTS: &str = "zyflow_conflicts_total";
 const ERRORS: &str = "zyflow_errors_total";
 const WARNINGS: &str = "zyflow_warnings_total";
 const REQUEST_ERRORS: &str = "zyflow_request_errors_total";
+const SPANS: &str = "zyflow_spans_total";
 
-const COUNTERS: [(&str, &str); 6] = [
+const COUNTERS: [(&str, &str); 7] = [
+    (SPANS, "Spans of traces, by whether they were sent to the collector or dropped"),
     (PROPOSALS, "Commands answered on this node, by result"),
     (ANSWERS, "Lookups and writes in the caches of answers, by level and result"),
     (CONFLICTS, "Conflicts recorded while this node led, by class, and by whether they wait for somebody"),
@@ -131,11 +133,14 @@ pub struct Metrics {
 pub struct InstallError(#[from] metrics_exporter_prometheus::BuildError);
 
 impl Metrics {
-    /// Installs the process's recorder and describes every metric. What is counted or timed before is lost.
+    /// Installs the process's recorder and describes every metric. What is counted or timed before is lost; unless it `measures`, everything is.
     ///
     /// # Errors
     /// Where another recorder is installed already.
-    pub fn install() -> Result<Self, InstallError> {
+    pub fn install(measures: bool) -> Result<Self, InstallError> {
+        if !measures {
+            return Ok(Self { handle: PrometheusBuilder::new().build_recorder().handle() });
+        }
         let handle = PrometheusBuilder::new().set_buckets(&BUCKETS)?.install_recorder()?;
         for (name, text) in COUNTERS {
             describe_counter!(name, text);
@@ -163,6 +168,11 @@ impl Metrics {
         if let Some(counter) = RESULTS.get(result) {
             counter.get_or_init(|| counter!(PROPOSALS, "result" => result)).increment(1);
         }
+    }
+
+    /// Counts spans that were `sent` or `dropped`.
+    pub(crate) fn count_spans(result: &'static str, spans: usize) {
+        counter!(SPANS, "result" => result).increment(u64::try_from(spans).unwrap_or(u64::MAX));
     }
 
     /// Counts what came of a cache.
@@ -302,7 +312,7 @@ const KINDS: [&str; 20] = [
 ];
 
 /// What a command is, however it is wrapped.
-fn kind(body: &Body) -> &'static str {
+pub(crate) fn kind(body: &Body) -> &'static str {
     match body {
         Body::OpenSession | Body::CloseSession => "session",
         Body::CreateProject { .. } => "create-project",

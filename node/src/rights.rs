@@ -305,7 +305,9 @@ impl Rights {
                 };
                 let allowed = match shown.kind {
                     TokenKind::Program | TokenKind::Session => allowed::of_token(&principals, &owner, &token)?,
-                    TokenKind::OpenId => allowed::said(&principals, Some(&owner))?,
+                    TokenKind::OpenId => {
+                        allowed::said(&principals, Some(&owner))?.and(&Allowed::everywhere(token.role))
+                    }
                     TokenKind::Link => Allowed::default(),
                 };
                 (Asker { name: owner.name, ..asker.clone() }, allowed, Some(token.until))

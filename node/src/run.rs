@@ -3,7 +3,7 @@
 //! ```text
 //!   thread "main":  consensus, peer port, API port        one thread on purpose: batches stay large
 //!   thread "files": checkouts                             may wait for files
-//!   threads "web":  HTTP ports, console, webhook          may compute large answers
+//!   threads "web":  HTTP ports, console, webhook, traces  may compute large answers
 //!   their own:      log writer, SQLite writer             blocking IO
 //! ```
 //! Start: folder, keys, certificates, log, tables, consensus, ports, checkouts; whatever can be refused is refused before the
@@ -33,6 +33,7 @@ use zyflow_storage::log::LogHandle;
 use zyflow_storage::tables::Tables;
 
 use crate::audit::{AuditConfig, Auditor, Findings};
+use crate::breaker::Breaker;
 use crate::cache::Answers;
 use crate::certificates::{Certificates, OwnerError, Source, check_owner};
 use crate::checkouts::{self, Checkouts, Setup, error_chain};
@@ -60,6 +61,7 @@ use crate::services::sync::SyncService;
 use crate::services::watch::WatchService;
 use crate::services::wire::QueryWire;
 use crate::stream::ApiStream;
+use crate::traces;
 use crate::upgrade::Upgrader;
 use crate::webhook::Notifier;
 
@@ -199,7 +201,7 @@ fn consensus_config(config: &Config, storage: &Storage) -> ConsensusConfig {
 
 async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunError> {
     let started = Instant::now();
-    let metrics = Metrics::install().map_err(part("metrics"))?;
+    let metrics = Metrics::install(config.http.measure).map_err(part("metrics"))?;
     let source = Source::new(&config);
     match source.load() {
         // Before anything slow, and again once it can be known who renews it.
@@ -236,6 +238,11 @@ async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunErro
     let consensus = started_consensus.await.map_err(part("consensus can't start"))?;
     let rights = Rights::new(consensus.clone(), tables.clone());
     let keys = Keys::new(&config, keys, lineage, consensus.clone(), log.clone(), files.clone());
+    let (stop, stopped) = watch::channel(false);
+    let webhook = start_telling(&config, &consensus, &tables, &web, &stopped)?;
+    let collector = traces::start(&config, lineage, &consensus, &tables, &web).map_err(part("traces can't be sent"))?;
+    let breakers: Vec<Breaker> =
+        [answers.breaker(), webhook, keys.breaker.clone(), collector].into_iter().flatten().collect();
     let setup = Setup {
         folder: layout.checkouts_dir(),
         node_id: config.node.id,
@@ -247,7 +254,6 @@ async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunErro
         connect: connect(&rights),
     };
     let checkouts = Arc::new(checkouts::start(setup).await.map_err(part("the checkouts can't be started"))?);
-    let (stop, stopped) = watch::channel(false);
     files.spawn(certificates.keep(stopped.clone()));
     files.spawn(metrics.clone().keep(stopped.clone()));
     files.spawn(Arc::clone(&keys).keep(stopped.clone()));
@@ -258,6 +264,7 @@ async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunErro
         log,
         checkouts: Arc::clone(&checkouts),
         findings,
+        breakers: breakers.clone(),
         answers: answers.clone(),
         metrics,
         validity: validity.clone(),
@@ -270,7 +277,6 @@ async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunErro
     let host = console::NodeHost { rights: rights.clone(), connections: connections.clone(), connector };
     web.spawn(console.serve(host, (http, http::router(Arc::new(probe))), console_port, stopped.clone()));
     tokio::spawn(Keeper::new(consensus.clone(), tables.clone(), files.clone()).run(stopped.clone()));
-    start_telling(&config, &consensus, &tables, &web, &stopped)?;
     if let Some((port, joining)) = join.zip(joining.clone()) {
         let service =
             JoinService::new(joining, consensus.clone(), (&config, lineage), Arc::clone(&keys), files.clone());
@@ -283,7 +289,8 @@ async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunErro
     let (upgrader, upgrade) = Upgrader::new(consensus.clone(), Arc::clone(&layout), files.clone(), after, is_new)
         .map_err(part("the data folder can't be used"))?;
     tokio::spawn(upgrader.run(stopped.clone()));
-    let about = About { config: config.clone(), validity, lineage, started, runtime: files, joining, keys, upgrade };
+    let about =
+        About { config: config.clone(), validity, lineage, started, runtime: files, joining, keys, upgrade, breakers };
     let feeds = start_feeds(&consensus, &tables, &stopped)?;
     let services = (
         SyncService::new(rights.clone(), feeds, lineage),
@@ -354,17 +361,19 @@ fn start_telling(
     tables: &Tables,
     web: &Handle,
     stopped: &watch::Receiver<bool>,
-) -> Result<(), RunError> {
-    if !config.notify.webhook.is_empty() {
-        let notifier = Notifier::new(config, consensus.clone(), tables.clone());
-        let running = notifier.map_err(part("the webhook can't be used"))?.run(stopped.clone());
-        web.spawn(async move {
-            if let Err(error) = running.await {
-                warn!(error = %error_chain(&error), "the webhook has failed");
-            }
-        });
+) -> Result<Option<Breaker>, RunError> {
+    if config.notify.webhook.is_empty() {
+        return Ok(None);
     }
-    Ok(())
+    let notifier =
+        Notifier::new(config, consensus.clone(), tables.clone()).map_err(part("the webhook can't be used"))?;
+    let (breaker, running) = (notifier.breaker.clone(), notifier.run(stopped.clone()));
+    web.spawn(async move {
+        if let Err(error) = running.await {
+            warn!(error = %error_chain(&error), "the webhook has failed");
+        }
+    });
+    Ok(Some(breaker))
 }
 
 /// Until a signal, or until the node has failed.
@@ -390,6 +399,7 @@ struct NodeProbe {
     log: LogHandle,
     checkouts: Arc<Checkouts>,
     findings: Arc<Findings>,
+    breakers: Vec<Breaker>,
     answers: Answers,
     metrics: Metrics,
     /// Of this node's certificate.
@@ -420,6 +430,7 @@ impl Probe for NodeProbe {
             horizon: self.tables.horizon().unwrap_or_default().0,
             answers_bytes: self.answers.bytes(),
             is_shared_cache_broken: self.answers.is_shared_broken(),
+            breakers: self.breakers.clone(),
             ..Readings::default()
         };
         self.metrics.render(&readings.with_certificates(&self.validity.borrow(), Validity::of(&self.ca).ok()))

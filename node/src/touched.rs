@@ -53,10 +53,11 @@ impl TouchedLog {
         Touched::Changes { up_to: self.up_to, changes: newer.flat_map(|(.., changes)| changes.clone()).collect() }
     }
 
-    /// When the leader had the first command after `since` that touched a change, as far as is remembered.
-    pub(crate) fn first_time(&self, change: RecordId, since: Revision) -> Option<ClusterTime> {
-        let mut newer = self.entries.iter().filter(|(revision, ..)| *revision > since);
-        newer.find(|(.., changes)| changes.contains(&change)).map(|(_, time, _)| *time)
+    /// The revisions after `since` that touched a change, and when the leader had each, as far as is remembered.
+    pub(crate) fn of_change(&self, change: RecordId, since: Revision) -> impl Iterator<Item = (Revision, ClusterTime)> {
+        let newer =
+            self.entries.iter().filter(move |(revision, _, changes)| *revision > since && changes.contains(&change));
+        newer.map(|(revision, time, _)| (*revision, *time))
     }
 
     fn drain(&mut self) {

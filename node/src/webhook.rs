@@ -20,6 +20,7 @@ use tracing::{debug, warn};
 use zyflow_raft::{Consensus, Role};
 use zyflow_storage::tables::Tables;
 
+use crate::breaker::Breaker;
 use crate::config::{Config, NotifyFormat};
 use source::Source;
 
@@ -53,6 +54,7 @@ pub enum NotifyError {
 pub struct Notifier {
     consensus: Consensus,
     source: Source,
+    pub(crate) breaker: Breaker,
     format: NotifyFormat,
     /// Where links lead, if others can reach the console.
     console: Option<String>,
@@ -72,7 +74,14 @@ impl Notifier {
             return Err(wrong());
         }
         let source = Source::new(tables, &config.notify.events);
-        Ok(Self { consensus, source, format: config.notify.format, console: config.console.url.clone(), address })
+        Ok(Self {
+            consensus,
+            source,
+            breaker: Breaker::new("webhook"),
+            format: config.notify.format,
+            console: config.console.url.clone(),
+            address,
+        })
     }
 
     /// Runs until `stopped`.
@@ -109,7 +118,7 @@ impl Notifier {
         };
         let sending = async {
             while let Some(body) = next.recv().await {
-                send(&client, &self.address, body).await;
+                send(&client, &self.address, &self.breaker, body).await;
             }
         };
         tokio::select! {
@@ -121,18 +130,23 @@ impl Notifier {
 }
 
 /// Sends one notification, with retries.
-async fn send<C>(client: &Client<C, Full<Bytes>>, address: &hyper::Uri, body: Bytes)
+async fn send<C>(client: &Client<C, Full<Bytes>>, address: &hyper::Uri, breaker: &Breaker, body: Bytes)
 where
     C: Connect + Clone + Send + Sync + 'static,
 {
     let mut pause = PAUSE;
     let mut reason = String::new();
     for attempt in 1..=TRIES_MAX {
+        breaker.until_let_through().await;
         match timeout(TRY_TIMEOUT, send_once(client, address, body.clone())).await {
-            Ok(Ok(())) => return debug!(attempt, "a notification was sent to the webhook"),
+            Ok(Ok(())) => {
+                breaker.close();
+                return debug!(attempt, "a notification was sent to the webhook");
+            }
             Ok(Err(error)) => reason = error,
             Err(_) => "no answer in time".clone_into(&mut reason),
         }
+        breaker.failed(&reason);
         if attempt < TRIES_MAX {
             sleep(pause).await;
             pause *= 2;
@@ -189,7 +203,7 @@ mod tests {
         let seen = Arc::new(Mutex::new(Vec::new()));
         let address = receiver(Arc::clone(&seen)).await;
         let client = Client::builder(TokioExecutor::new()).build(HttpConnector::new());
-        send(&client, &address, Bytes::from_static(b"{}")).await;
+        send(&client, &address, &Breaker::new("webhook"), Bytes::from_static(b"{}")).await;
         assert_eq!(*seen.lock().unwrap(), ["{}", "{}"]);
         let refused = send_once(&client, &"http://127.0.0.1:1/hook".parse().unwrap(), Bytes::new()).await;
         assert!(refused.is_err());

@@ -18,7 +18,7 @@ use zyflow_machine::command::Body;
 use zyflow_machine::id::RecordId;
 use zyflow_machine::record::{RightsChange, Role};
 use zyflow_tests::plenty::{accepted, fill};
-use zyflow_tests::{binary, until, zyflow};
+use zyflow_tests::{binary, median, until, zyflow};
 
 /// Grants of one command.
 const AT_ONCE: usize = 1_000;
@@ -129,9 +129,4 @@ fn member(dir: &Path, cluster: &DevCluster) -> anyhow::Result<PathBuf> {
     let path = dir.join("ann.toml");
     std::fs::write(&path, toml::to_string(&profile)?)?;
     Ok(path)
-}
-
-fn median(mut rates: Vec<f64>) -> f64 {
-    rates.sort_by(f64::total_cmp);
-    rates[rates.len() / 2]
 }

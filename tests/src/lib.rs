@@ -67,6 +67,31 @@ impl Harness {
         Ok(Self { cluster: DevCluster::start(config).await?, folder })
     }
 
+    /// Changes the configuration of every node, and starts all again.
+    ///
+    /// # Errors
+    /// Where one doesn't come back.
+    pub async fn configure(&mut self, edit: impl Fn(String) -> String) -> anyhow::Result<()> {
+        for node in self.cluster.layout().node_ids() {
+            self.cluster.stop_node(node).await?;
+            let path = self.cluster.layout().config(node);
+            std::fs::write(&path, edit(text(&path)))?;
+            self.cluster.restart(node).await?;
+        }
+        self.cluster.wait_for_leader().await?;
+        Ok(())
+    }
+
+    /// Runs `zyflow` with the cluster's profile, and gives its JSON.
+    ///
+    /// # Errors
+    /// Where it fails.
+    pub fn json(&self, args: &[&str]) -> anyhow::Result<serde_json::Value> {
+        let said = self.zyflow(&[&["-o", "json", "--yes"], args].concat())?;
+        ensure!(said.code == 0, "{args:?}: {said:#?}");
+        Ok(serde_json::from_str(&said.out)?)
+    }
+
     /// A folder for whatever a test needs besides.
     #[must_use]
     pub fn folder(&self) -> &Path {
@@ -136,6 +161,16 @@ pub async fn until(what: &str, mut is_so: impl FnMut() -> bool) -> anyhow::Resul
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
     Ok(())
+}
+
+/// The middle one of some measurements.
+///
+/// # Panics
+/// Where there are none.
+#[must_use]
+pub fn median(mut values: Vec<f64>) -> f64 {
+    values.sort_by(f64::total_cmp);
+    values[values.len() / 2]
 }
 
 /// The text of a file; empty where it isn't there.

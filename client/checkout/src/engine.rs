@@ -16,6 +16,7 @@ mod claim;
 mod cloud;
 mod host;
 mod lasting;
+mod pulse;
 mod run;
 #[cfg(test)]
 mod tests;
@@ -32,6 +33,7 @@ pub use crate::error::Error;
 use crate::plan::Take;
 use crate::status::CheckoutStatus;
 use crate::sync::Wishes;
+use pulse::Pulse;
 use run::Engine;
 
 /// A checkout that isn't running yet.
@@ -40,6 +42,7 @@ pub struct Checkout<C> {
     cluster: Arc<C>,
     wishes: watch::Receiver<Wishes>,
     status: watch::Sender<CheckoutStatus>,
+    pulse: Pulse,
     seams: Seams,
 }
 
@@ -48,6 +51,7 @@ pub struct Checkout<C> {
 pub struct Handle {
     wishes: watch::Sender<Wishes>,
     status: watch::Receiver<CheckoutStatus>,
+    pulse: Pulse,
 }
 
 /// Where tests let the world interfere.
@@ -74,7 +78,15 @@ impl Handle {
     /// How the checkout stands.
     #[must_use]
     pub fn status(&self) -> CheckoutStatus {
-        self.status.borrow().clone()
+        let mut status = self.status.borrow().clone();
+        status.paused = self.pulse.why_stuck().or(status.paused);
+        status
+    }
+
+    /// Whether [`Handle::pause`] holds.
+    #[must_use]
+    pub fn is_paused(&self) -> bool {
+        self.wishes.borrow().is_paused
     }
 
     /// The status as it changes.
@@ -121,7 +133,7 @@ impl<C> Clone for Checkout<C> {
     fn clone(&self) -> Self {
         let (config, cluster) = (self.config.clone(), Arc::clone(&self.cluster));
         let (wishes, status, seams) = (self.wishes.clone(), self.status.clone(), self.seams.clone());
-        Self { config, cluster, wishes, status, seams }
+        Self { config, cluster, wishes, status, pulse: self.pulse.clone(), seams }
     }
 }
 
@@ -133,8 +145,8 @@ impl<C: Cluster> Checkout<C> {
         let status =
             CheckoutStatus { root: config.root.clone(), project: config.project.clone(), ..CheckoutStatus::default() };
         let (status, status_rx) = watch::channel(status);
-        let handle = Handle { wishes: wishes_tx, status: status_rx };
-        (Self { config, cluster, wishes, status, seams: Seams::default() }, handle)
+        let handle = Handle { wishes: wishes_tx, status: status_rx, pulse: Pulse::default() };
+        (Self { config, cluster, wishes, status, pulse: handle.pulse.clone(), seams: Seams::default() }, handle)
     }
 
     /// Runs until `shutdown`, or until something is wrong that waiting doesn't mend. Dropping the future stops the thread as well.
@@ -160,9 +172,9 @@ impl<C: Cluster> Checkout<C> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime =
             runtime.map_err(|error| Error::Thread { root: self.config.root.clone(), reason: error.to_string() })?;
-        runtime.block_on(async {
+        runtime.block_on(self.pulse.watch(async {
             let mut engine = Engine::open(self.config, self.cluster, self.wishes, self.status, self.seams)?;
             engine.run(stop).await
-        })
+        }))
     }
 }

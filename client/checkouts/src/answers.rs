@@ -22,6 +22,7 @@ impl From<&CheckoutsError> for ApiError {
             CheckoutsError::Bound { .. } => ErrorCode::Exists,
             CheckoutsError::NoProject(_) | CheckoutsError::NotBound(_) => ErrorCode::NotFound,
             CheckoutsError::TooMany
+            | CheckoutsError::Hung(_)
             | CheckoutsError::List { .. }
             | CheckoutsError::Damaged { .. }
             | CheckoutsError::Engine { .. } => ErrorCode::Precondition,
@@ -45,6 +46,8 @@ pub struct Wishes {
     pub take: Option<Take>,
     /// What marks mean in it; `None` = as the project says, or each file's own dialect.
     pub convention: Option<Convention>,
+    /// It is bound already, and only gets the policy.
+    pub only_policy: bool,
 }
 
 impl TryFrom<&v1::CheckoutAddRequest> for Wishes {
@@ -60,7 +63,7 @@ impl TryFrom<&v1::CheckoutAddRequest> for Wishes {
         let convention = convention.map_err(|error: ConventionError| {
             ApiError::new(ErrorCode::Invalid, format!("the dialect can't be used: {error}"))
         })?;
-        Ok(Self { policy, take: take(request.take()), convention })
+        Ok(Self { policy, take: take(request.take()), convention, only_policy: request.only_policy })
     }
 }
 

@@ -6,23 +6,30 @@
 //! Where a checkout lies is this machine's own business and never replicated. The list is written before an engine starts, or after it stopped.
 
 pub mod answers;
+mod disk;
 pub mod list;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::runtime::Handle as Runtime;
 use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
+use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 use zyflow_checkout::{Checkout, CheckoutStatus, Cluster, Config, FileState, Handle, SealError, StateSeal, Take};
 use zyflow_crypto::LocalKey;
 
-use list::{Binding, List};
+pub use disk::ask_disk;
+use list::{Binding, List, Policy};
 
 /// Checkouts on one machine: each costs a thread's share of inotify and a scan a minute.
 const CHECKOUTS_MAX: usize = 256;
+
+/// How long an engine may take to stop. One whose disk doesn't answer is left behind, and ends when that does.
+const STOP_WITHIN: Duration = Duration::from_secs(5);
 
 /// The ending of a folder of state whose checkout is removed.
 const RETIRED: &str = "removed";
@@ -92,6 +99,9 @@ pub enum CheckoutsError {
     /// No such checkout.
     #[error("{0} is not a checkout here; `zyflow checkout list` shows what there is")]
     NotBound(PathBuf),
+    /// Its disk doesn't answer.
+    #[error("the disk or network drive of {0} doesn't answer: try again when it does")]
+    Hung(PathBuf),
     /// Too many.
     #[error("there are {CHECKOUTS_MAX} checkouts here, the most that are possible; remove one first")]
     TooMany,
@@ -147,7 +157,7 @@ impl<H: Home> Checkouts<H> {
         let checkouts = Self { home: Arc::new(home), list, runtime, running: Mutex::default() };
         for binding in checkouts.list.load()? {
             let root = binding.root.clone();
-            let running = checkouts.spawn(binding, None);
+            let running = checkouts.spawn(binding, None, None);
             checkouts.running.lock().await.insert(root, running);
         }
         Ok(checkouts)
@@ -158,7 +168,8 @@ impl<H: Home> Checkouts<H> {
         &self.home
     }
 
-    fn spawn(&self, binding: Binding, take: Option<Take>) -> Running {
+    /// Starts an engine, once the one that it replaces has ended.
+    fn spawn(&self, binding: Binding, take: Option<Take>, replaced: Option<Running>) -> Running {
         let (cluster, config) = self.home.open(&binding);
         let config = Config {
             root: binding.root.clone(),
@@ -170,9 +181,19 @@ impl<H: Home> Checkouts<H> {
             ..config
         };
         let (checkout, handle) = Checkout::new(config, Arc::new(cluster));
+        if let Some(replaced) = &replaced {
+            replaced.stop.cancel();
+            if replaced.handle.is_paused() {
+                handle.pause();
+            }
+        }
         let stop = CancellationToken::new();
         let (stopped, home, bound) = (stop.clone(), Arc::clone(&self.home), binding.clone());
         let task = self.runtime.spawn(async move {
+            if let Some(replaced) = replaced {
+                // However it has ended, the new one begins with what is on the disk.
+                drop(replaced.task.await);
+            }
             let may_begin = || {
                 let (home, bound) = (Arc::clone(&home), bound.clone());
                 async move { home.may_begin(&bound).await }
@@ -205,7 +226,26 @@ impl<H: Home> Checkouts<H> {
         before(&bindings)?;
         bindings.push(binding.clone());
         self.list.save(&bindings)?;
-        running.insert(binding.root.clone(), self.spawn(binding, take));
+        running.insert(binding.root.clone(), self.spawn(binding, take, None));
+        Ok(())
+    }
+
+    /// Gives the checkout that is bound as `root` another policy. It keeps what it has agreed on with the cluster.
+    ///
+    /// # Errors
+    /// Where it isn't bound, or the list can't be written.
+    pub async fn set_policy(&self, root: &Path, policy: Policy) -> Result<(), CheckoutsError> {
+        let mut running = self.running.lock().await;
+        let mut bindings = self.list.load()?;
+        let binding = bindings
+            .iter_mut()
+            .find(|binding| binding.root == root)
+            .ok_or_else(|| CheckoutsError::NotBound(root.into()))?;
+        binding.policy = policy;
+        let binding = binding.clone();
+        self.list.save(&bindings)?;
+        let replaced = running.remove(root);
+        running.insert(root.into(), self.spawn(binding, None, replaced));
         Ok(())
     }
 
@@ -214,14 +254,15 @@ impl<H: Home> Checkouts<H> {
     /// # Errors
     /// Where it isn't bound, or the list can't be written.
     pub async fn remove(&self, path: &Path) -> Result<(), CheckoutsError> {
+        let root = self.root(path).await?;
         let mut running = self.running.lock().await;
-        let root = Self::key(&running, path)?;
         let bindings = self.list.load()?;
         let kept: Vec<Binding> = bindings.into_iter().filter(|binding| binding.root != root).collect();
         self.list.save(&kept)?;
         if let Some(removed) = running.remove(&root) {
             let state = self.list.state(&removed.binding);
-            stop(removed).await;
+            drop(running);
+            stop(vec![removed]).await;
             // The base texts are of no use without the binding. Displaced texts of the last seconds are in there too, and
             // they are why it is renamed and not deleted.
             let retired = state.with_extension(RETIRED);
@@ -232,21 +273,17 @@ impl<H: Home> Checkouts<H> {
         Ok(())
     }
 
-    /// As it was bound, also where a link to another folder has taken its place; else by where the path leads.
-    fn key(running: &BTreeMap<PathBuf, Running>, path: &Path) -> Result<PathBuf, CheckoutsError> {
-        if running.contains_key(path) {
-            return Ok(path.to_owned());
-        }
-        let root = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_path_buf());
-        if running.contains_key(&root) { Ok(root) } else { Err(CheckoutsError::NotBound(path.into())) }
-    }
-
-    /// The path that a checkout was bound under.
+    /// The path that a checkout was bound under: `path`, also where a link to another folder has taken its place; else where it leads.
     ///
     /// # Errors
     /// Where it isn't bound.
     pub async fn root(&self, path: &Path) -> Result<PathBuf, CheckoutsError> {
-        Self::key(&*self.running.lock().await, path)
+        if self.running.lock().await.contains_key(path) {
+            return Ok(path.to_owned());
+        }
+        let root = ask_disk(path, Path::canonicalize).await?.ok();
+        let running = self.running.lock().await;
+        root.filter(|root| running.contains_key(root)).ok_or_else(|| CheckoutsError::NotBound(path.into()))
     }
 
     /// The handle of one checkout.
@@ -254,8 +291,8 @@ impl<H: Home> Checkouts<H> {
     /// # Errors
     /// Where it isn't bound.
     pub async fn handle(&self, path: &Path) -> Result<Handle, CheckoutsError> {
+        let root = self.root(path).await?;
         let running = self.running.lock().await;
-        let root = Self::key(&running, path)?;
         running.get(&root).map(|checkout| checkout.handle.clone()).ok_or_else(|| CheckoutsError::NotBound(path.into()))
     }
 
@@ -287,9 +324,7 @@ impl<H: Home> Checkouts<H> {
     /// Stops every engine and waits for them.
     pub async fn shutdown(&self) {
         let running = std::mem::take(&mut *self.running.lock().await);
-        for checkout in running.into_values() {
-            stop(checkout).await;
-        }
+        stop(running.into_values().collect()).await;
     }
 }
 
@@ -303,10 +338,20 @@ fn delete_retired(folder: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-async fn stop(running: Running) {
-    running.stop.cancel();
-    if let Err(error) = running.task.await {
-        tracing::error!(checkout = %running.binding.root.display(), %error, "a checkout's task failed");
+async fn stop(all: Vec<Running>) {
+    for running in &all {
+        running.stop.cancel();
+    }
+    let end = Instant::now() + STOP_WITHIN;
+    for Running { binding, task, .. } in all {
+        let checkout = binding.root.display();
+        match timeout_at(end, task).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::error!(%checkout, %error, "a checkout's task failed"),
+            Err(_elapsed) => {
+                tracing::warn!(%checkout, "a checkout is still busy with its disk, and stops when that answers")
+            }
+        }
     }
 }
 

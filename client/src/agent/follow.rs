@@ -12,7 +12,7 @@ use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use tokio::runtime::Handle as Runtime;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::{CancellationToken, DropGuard};
@@ -60,6 +60,8 @@ pub enum Standing {
 /// A mirror and what keeps it.
 pub(super) struct Link {
     pub(super) mirror: Mirror,
+    /// Ends the pause after a break.
+    pub(super) call_again: Notify,
     project: String,
     standing: watch::Sender<Standing>,
     wanted: watch::Sender<Revision>,
@@ -71,6 +73,7 @@ impl Link {
         let away = Standing::Away { since: SystemTime::now(), reason: "no node has answered yet".to_owned() };
         Self {
             mirror: Mirror::default(),
+            call_again: Notify::new(),
             project: project.to_owned(),
             standing: watch::Sender::new(away),
             wanted: watch::Sender::new(Revision::default()),
@@ -120,9 +123,9 @@ impl Link {
             }
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = sleep(part_of(pause)) => {}
+                () = sleep(part_of(pause)) => pause = (pause * 2).min(PAUSE_MAX),
+                () = self.call_again.notified() => pause = PAUSE_FIRST,
             }
-            pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 

@@ -21,7 +21,7 @@ use zyflow_api::{ApiError, MESSAGE_BYTES_MAX};
 use zyflow_checkout::CheckoutStatus;
 use zyflow_checkouts::answers::{Wishes, checkout, rescan, resume};
 use zyflow_checkouts::list::Binding;
-use zyflow_checkouts::{Checkouts, CheckoutsError, folder_at};
+use zyflow_checkouts::{Checkouts, CheckoutsError, ask_disk, folder_at};
 
 use super::{AgentHome, Standing};
 use crate::channel::over;
@@ -86,10 +86,12 @@ struct Local {
 impl Local {
     async fn add(self, request: v1::CheckoutAddRequest) -> Result<v1::CheckoutAddResponse, Status> {
         let wishes = Wishes::try_from(&request)?;
-        let path = Path::new(&request.path).to_owned();
-        let found = tokio::task::spawn_blocking(move || folder_at(&path, |_| Ok(()))).await;
-        let found = found.map_err(|error| Status::internal(error.to_string()))?;
-        let root = found.map_err(ApiError::from)?;
+        let found = ask_disk(Path::new(&request.path), |path| folder_at(path, |_| Ok(()))).await;
+        let root = found.flatten().map_err(ApiError::from)?;
+        if wishes.only_policy {
+            self.checkouts.set_policy(&root, wishes.policy).await.map_err(ApiError::from)?;
+            return Ok(self.added(&root).await);
+        }
         let home = self.checkouts.home();
         // Held, so that what was read of the project is there for the engine.
         let _following = home.follow(&request.project);
@@ -101,9 +103,13 @@ impl Local {
             _ => home.list.write("lineage.json", &Some(&lineage)),
         };
         self.checkouts.add(binding, wishes.take, remember).await.map_err(ApiError::from)?;
+        Ok(self.added(&root).await)
+    }
+
+    async fn added(&self, root: &Path) -> v1::CheckoutAddResponse {
         let all = self.all().await;
         let added = all.iter().find(|(binding, _)| binding.root == root);
-        Ok(v1::CheckoutAddResponse { checkout: added.map(|(binding, status)| checkout(binding, status)) })
+        v1::CheckoutAddResponse { checkout: added.map(|(binding, status)| checkout(binding, status)) }
     }
 
     /// All checkouts; why the cluster can't be reached stands with those that have nothing to send as well.
@@ -151,6 +157,7 @@ impl Local {
     }
 
     async fn rescan(self, request: v1::CheckoutRescanRequest) -> Result<v1::CheckoutRescanResponse, Status> {
+        self.checkouts.home().call_again();
         Ok(rescan(&self.handle(&request.path).await?, &request).await)
     }
 

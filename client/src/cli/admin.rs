@@ -29,9 +29,45 @@ pub(super) async fn status(context: &Context) -> Result<Report, Failure> {
     let statuses = client.node_statuses(context.within()).await;
     let items = nodes(client.endpoints(), &statuses);
     let failure = availability(&statuses);
+    for status in statuses.iter().flatten() {
+        for v1::Breaker { service, state } in status.breakers.iter().filter(|breaker| breaker.state != "closed") {
+            context.remark(&format!(
+                "node {}: its {service} keeps failing, so the breaker is {state}. The node's log says why; `zyflow cluster reset-breakers` tries again at once",
+                status.node_id
+            ));
+        }
+    }
     let columns =
         &["node", "endpoint", "role", "leader", "term", "committed", "applied", "durable", "flushed", "error"];
     Ok(Report { output: Output::List { columns, items, revision: None }, failure })
+}
+
+/// `zyflow cluster reset-breakers`: on the node of `--node`, else on all of the profile.
+pub(super) async fn reset_breakers(context: &Context) -> Result<Report, Failure> {
+    let (client, only) = (context.client()?, context.node()?);
+    let (mut items, mut failure) = (Vec::new(), None);
+    for (node, endpoint) in client.endpoints().enumerate().filter(|(node, _)| only.is_none_or(|only| only == *node)) {
+        let reset = client.admin(node, context.within(), |mut admin| async move {
+            admin.reset_breakers(v1::ResetBreakersRequest {}).await
+        });
+        match reset.await {
+            Ok(answer) => items.extend(
+                answer
+                    .breakers
+                    .iter()
+                    .map(|was| json!({ "endpoint": endpoint, "service": was.service, "was": was.state })),
+            ),
+            Err(error) => failure = Some(error.into()),
+        }
+    }
+    if items.is_empty() && failure.is_none() {
+        context.remark("no node uses an outside service, so there is no breaker");
+    }
+    Ok(Report { output: Output::List { columns: &["endpoint", "service", "was"], items, revision: None }, failure })
+}
+
+fn breakers(all: &[v1::Breaker]) -> Value {
+    all.iter().map(|breaker| (breaker.service.clone(), breaker.state.clone())).collect()
 }
 
 /// All nodes, with one leader at most: what a node that was cut off takes for one isn't shown.
@@ -71,6 +107,7 @@ fn node(endpoint: &str, status: &Result<v1::NodeStatusResponse, ClientError>, le
             "data": status.data,
             "uptime_ms": status.uptime_ms,
             "certificate_days_left": status.certificate.map(|certificate| left(certificate) / DAY_MS),
+            "breakers": breakers(&status.breakers),
             "error": status.fatal,
         }),
         Err(error) => json!({ "node": null, "endpoint": endpoint, "role": "unreachable", "error": error.to_string() }),

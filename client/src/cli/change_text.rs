@@ -32,7 +32,7 @@ pub(super) struct CreateArgs {
     project: String,
     /// Read its text from this file, or from standard input with - [default: no text].
     #[arg(long, value_name = "FILE")]
-    from: Option<PathBuf>,
+    pub(super) from: Option<PathBuf>,
 }
 
 #[derive(Debug, clap::Args)]

@@ -3,6 +3,8 @@
 //! `list` and `status` ask the agent of this machine and every endpoint of the profile, `add` the agent, else the node that runs here, and the
 //! others whoever has the folder. `--node` names one node.
 
+mod mode;
+
 use super::agent;
 use super::checkout_preview;
 use super::context::Context;
@@ -12,6 +14,7 @@ use crate::client::Client;
 use crate::code::Code;
 use crate::error::ClientError;
 use clap::{Args, Subcommand, ValueEnum};
+use futures::future::OptionFuture;
 use serde_json::{Value, json};
 use std::fmt;
 use std::io::{IsTerminal as _, Write as _};
@@ -22,6 +25,7 @@ use tonic::{Response, Status};
 use zyflow_api::v1;
 use zyflow_api::v1::admin_client::AdminClient;
 use zyflow_checkout::beneath::Root;
+use zyflow_checkouts::ask_disk;
 use zyflow_machine::id::ClusterTime;
 
 /// How often the progress of a first sync is asked for.
@@ -85,6 +89,8 @@ impl fmt::Display for Keeper {
 pub(super) enum CheckoutCommand {
     /// Keep the task files of a folder in sync with a project. Outside the node's `checkouts.roots` this needs an administrator's certificate.
     Add(AddArgs),
+    /// Bring a folder in step by step, or back out: observe, mirror, both. Says whether the step is safe, and makes a rollback point first.
+    Mode(mode::ModeArgs),
     /// List the checkouts of all nodes.
     List,
     /// Show for each file whether it is in sync, and if not, why.
@@ -162,6 +168,16 @@ impl From<TakeArg> for v1::Take {
     }
 }
 
+impl From<TakeArg> for zyflow_checkout::Take {
+    fn from(take: TakeArg) -> Self {
+        match take {
+            TakeArg::Cluster => Self::Cluster,
+            TakeArg::Local => Self::Local,
+            TakeArg::Merge => Self::Merge,
+        }
+    }
+}
+
 #[derive(Debug, Clone, Copy, ValueEnum)]
 enum WriteArg {
     /// Never; edits in the folder are still sent.
@@ -176,6 +192,7 @@ pub(super) async fn run(context: &Context, command: CheckoutCommand) -> Result<R
     let client = context.client()?;
     match command {
         CheckoutCommand::Add(args) => add(context, &client, args).await,
+        CheckoutCommand::Mode(args) => Box::pin(mode::run(context, &client, args)).await,
         CheckoutCommand::List => list(context, &client).await,
         CheckoutCommand::Status { path } => status(context, &client, path).await,
         CheckoutCommand::Pause(args) => {
@@ -239,11 +256,7 @@ pub(super) async fn add_here(context: &Context, path: PathBuf, project: String) 
 
 async fn add(context: &Context, client: &Client, args: AddArgs) -> Result<Report, Failure> {
     if args.dry_run {
-        let take = args.take.map(|take| match take {
-            TakeArg::Cluster => zyflow_checkout::Take::Cluster,
-            TakeArg::Local => zyflow_checkout::Take::Local,
-            TakeArg::Merge => zyflow_checkout::Take::Merge,
-        });
+        let take = args.take.map(Into::into);
         return checkout_preview::preview(context, client, &args.path, &args.project, take).await;
     }
     let take = args.take.map(v1::Take::from);
@@ -252,7 +265,7 @@ async fn add(context: &Context, client: &Client, args: AddArgs) -> Result<Report
         WriteArg::Clean => v1::WritePolicy::Clean,
         WriteArg::Always => v1::WritePolicy::Always,
     });
-    let path = absolute(&args.path)?;
+    let path = absolute(&args.path).await?;
     if is_of_system(Path::new(&path)) {
         context.confirm(&format!("{path} belongs to the system. Sync it, and write task files into it?"))?;
     }
@@ -263,6 +276,7 @@ async fn add(context: &Context, client: &Client, args: AddArgs) -> Result<Report
         policy: policy.map(Into::into),
         convention: args.dialect.as_ref().map(ToString::to_string),
         folder: None,
+        only_policy: false,
     };
     let (node, bound) = if let Some(node) = context.node()? {
         let node = Keeper::Node(node);
@@ -273,7 +287,9 @@ async fn add(context: &Context, client: &Client, args: AddArgs) -> Result<Report
         let bound = bind(context, client, &node, &request).await?;
         (node, bound)
     } else {
-        request.folder = Root::identity_at(Path::new(&path));
+        request.folder = ask_disk(Path::new(&path), Root::identity_at)
+            .await
+            .map_err(|error| Failure::new(Code::File, error.to_string()))?;
         if request.folder.is_none() {
             let message = format!(
                 "{path} isn't a folder on this machine. If it is on the machine of a node, choose that node with --node"
@@ -432,7 +448,7 @@ async fn list(context: &Context, client: &Client) -> Result<Report, Failure> {
 }
 
 async fn status(context: &Context, client: &Client, path: Option<PathBuf>) -> Result<Report, Failure> {
-    let path = path.as_ref().map(absolute).transpose()?;
+    let path = OptionFuture::from(path.as_deref().map(absolute)).await.transpose()?;
     let (answers, failure) = all_nodes(context, client).await?;
     let is_asked = |found: &v1::Checkout| path.as_ref().is_none_or(|path| *path == found.path);
     let mut all = answers.iter().flat_map(|(_, answer)| &answer.checkouts).filter_map(|item| item.checkout.as_ref());
@@ -504,10 +520,10 @@ async fn for_each_node(
 }
 
 /// Who keeps this folder, and the folder's absolute path.
-async fn owner(context: &Context, client: &Client, path: &PathBuf) -> Result<(Keeper, String), Failure> {
+async fn owner(context: &Context, client: &Client, path: &Path) -> Result<(Keeper, String), Failure> {
     // A link may have taken the place of a bound folder: then it is the one that was meant.
     let named = std::path::absolute(path).ok().and_then(|named| Some(named.to_str()?.to_owned()));
-    let path = absolute(path)?;
+    let path = absolute(path).await?;
     if let Some(node) = context.node()? {
         return Ok((Keeper::Node(node), path));
     }
@@ -528,9 +544,12 @@ fn unknown(path: &str) -> Failure {
     Failure::new(Code::NotFound, format!("{path} isn't a checkout: `zyflow checkout list` shows all checkouts"))
 }
 
-/// The path as nodes know it. A folder that is gone keeps its name, so that it can still be removed.
-fn absolute(path: &PathBuf) -> Result<String, Failure> {
-    let absolute = std::fs::canonicalize(path).or_else(|_| std::path::absolute(path));
+/// The path as nodes know it. A folder that is gone, or doesn't answer, keeps its name, so that it can still be removed.
+async fn absolute(path: &Path) -> Result<String, Failure> {
+    let absolute = match ask_disk(path, Path::canonicalize).await {
+        Ok(Ok(found)) => Ok(found),
+        Ok(Err(_)) | Err(_) => std::path::absolute(path),
+    };
     let failed = |error| Failure::new(Code::File, format!("cannot find {}: {error}; check the path", path.display()));
     let absolute = absolute.map_err(failed)?;
     let text = absolute.to_str().map(ToOwned::to_owned);

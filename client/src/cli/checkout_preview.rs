@@ -27,6 +27,26 @@ pub(super) async fn preview(
     project: &str,
     take: Option<Take>,
 ) -> Result<Report, Failure> {
+    let items = effects(context, client, path, project, take).await?;
+    let (waiting, replaced) = risks(&items);
+    context.remark(&match (waiting, replaced) {
+        (0, 0) => "nothing was changed. Adding the folder replaces no text".to_owned(),
+        (0, _) => format!("nothing was changed. Texts that would be replaced by others: {replaced}"),
+        _ => format!(
+            "nothing was changed. Files that would wait until you say whose text counts: {waiting}. See here what --take merge, local or cluster would do"
+        ),
+    });
+    Ok(Output::List { columns: &["path", "what"], items, revision: None }.into())
+}
+
+/// What would happen to each file.
+pub(super) async fn effects(
+    context: &Context,
+    client: &Client,
+    path: &Path,
+    project: &str,
+    take: Option<Take>,
+) -> Result<Vec<Value>, Failure> {
     let project = resolve::project(client, context.read(), project).await?.value;
     let failed = |error| Failure::new(Code::File, format!("{} can't be read: {error}", path.display()));
     let root = Root::open(path).map_err(failed)?;
@@ -55,18 +75,15 @@ pub(super) async fn preview(
         items.push(item(file.as_str(), &what));
     }
     items.extend(there.keys().map(|path| item(path, "made here, as the cluster has it")));
+    Ok(items)
+}
+
+/// How many files would wait for a `--take`, and how many texts would be replaced.
+pub(super) fn risks(items: &[Value]) -> (usize, usize) {
     let count = |begin: &str| {
         items.iter().filter(|item| item["what"].as_str().is_some_and(|what| what.starts_with(begin))).count()
     };
-    let (waiting, replaced) = (count("waits"), count("written over") + count("replaces"));
-    context.remark(&match (waiting, replaced) {
-        (0, 0) => "nothing was changed. Adding the folder replaces no text".to_owned(),
-        (0, _) => format!("nothing was changed. Texts that would be replaced by others: {replaced}"),
-        _ => format!(
-            "nothing was changed. Files that would wait until you say whose text counts: {waiting}. See here what --take merge, local or cluster would do"
-        ),
-    });
-    Ok(Output::List { columns: &["path", "what"], items, revision: None }.into())
+    (count("waits"), count("written over") + count("replaces"))
 }
 
 fn item(path: &str, what: &str) -> Value {

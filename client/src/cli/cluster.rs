@@ -37,6 +37,8 @@ const ANSWER_MARGIN: Duration = Duration::from_millis(250);
 pub(super) enum ClusterCommand {
     /// Show the members, and the node ids that can't be used again.
     Status,
+    /// Have the nodes ask their outside services (Redis, webhook, vault, collector) again at once, after these have kept failing.
+    ResetBreakers,
     /// Create a new cluster with this machine as its first node: creates the CA, certificates, keys, configuration and your profile.
     Create(CreateArgs),
     /// Form a new cluster from running nodes that belong to none yet. All of them must answer.
@@ -112,6 +114,7 @@ fn member_of(node_id: u64, peer_address: String, api: Option<String>) -> v1::Mem
 pub(super) async fn run(context: &Context, command: ClusterCommand) -> Result<Report, Failure> {
     match command {
         ClusterCommand::Status => status(context).await,
+        ClusterCommand::ResetBreakers => super::admin::reset_breakers(context).await,
         ClusterCommand::Create(args) => create::run(context, args).await,
         ClusterCommand::Init { members } => init(context, members).await,
         ClusterCommand::Token(args) => join::token(context, &args).await,

@@ -14,15 +14,22 @@ use super::spec::SpecCommand;
 use super::{auth, change, conflict, log, mcp, point, project, retention, rollback, spec, task};
 use crate::client::Client;
 use crate::code::Code;
+use crate::moment::Moment;
 use crate::read::Consistency;
+use crate::usual_files::USUAL_FILES;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use serde::Serialize;
 use serde_json::Value;
 use std::time::Duration;
+use tokio::time::timeout;
+use zyflow_machine::command::Body;
 
 /// How long each call of a command may take, as on the command line.
 const WITHIN: Duration = Duration::from_secs(10);
+
+/// How long a whole command may take: others wait for its place.
+const COMMAND_WITHIN: Duration = Duration::from_secs(45);
 
 /// Events in one answer, which is held in memory.
 const EVENTS_MAX: u32 = 1_000;
@@ -57,7 +64,12 @@ impl Hosted {
         let mut context =
             Context::hosted(Global { at: global.at, yes: global.yes, ..self.global() }, self.client.clone());
         context.pin().await?;
-        let done = begin(&context, command)?.await;
+        let done = timeout(COMMAND_WITHIN, begin(&context, command)?).await.unwrap_or_else(|_elapsed| {
+            Err(Failure::new(
+                Code::Timeout,
+                "the command took too long for HTTP: check whether it took effect, and run it with `zyflow`",
+            ))
+        });
         context.tidy_up().await;
         let Report { output, failure } = done?;
         let revision = match &output {
@@ -65,6 +77,14 @@ impl Hosted {
             Output::Nothing | Output::Text { .. } => None,
         };
         Ok(Rows { items: mcp::rows(output), revision, warning: failure.map(|failure| failure.message) })
+    }
+
+    /// Proposes one command for which the command line has no words; a failure names `what`.
+    ///
+    /// # Errors
+    /// It wasn't accepted.
+    pub async fn propose(&self, body: Body, what: &str) -> Result<(), Failure> {
+        Context::hosted(self.global(), self.client.clone()).propose(&self.client, body, what).await.map(drop)
     }
 
     /// What stands below a task in its file, and is no task.
@@ -124,6 +144,12 @@ fn begin(context: &Context, command: Command) -> Result<BoxFuture<'_, Result<Rep
         Command::Project(command @ (ProjectCommand::List | ProjectCommand::Show { .. })) => {
             project::run(context, command).boxed()
         }
+        Command::Change(Change::Create(args)) if args.from.is_none() => {
+            change::run(context, Change::Create(args)).boxed()
+        }
+        Command::Project(ProjectCommand::Create { name, files }) if files == USUAL_FILES => {
+            project::run(context, ProjectCommand::Create { name, files }).boxed()
+        }
         Command::Auth(
             command @ (AuthCommand::Who
             | AuthCommand::Check { .. }
@@ -138,10 +164,18 @@ fn begin(context: &Context, command: Command) -> Result<BoxFuture<'_, Result<Rep
         Command::Conflict(command) => conflict::run(context, command).boxed(),
         Command::Point(command) => point::run(context, command).boxed(),
         Command::Rollback(args) => rollback::run(context, args).boxed(),
-        Command::Log(args) if args.limit.is_some_and(|limit| limit <= EVENTS_MAX) => log::run(context, args).boxed(),
+        Command::Log(args) if args.limit.is_some_and(|limit| limit <= EVENTS_MAX) => past_events(context, args).boxed(),
         Command::Log(_) => {
             return Err(Failure::new(Code::Limit, format!("over HTTP, `log` needs a --limit of at most {EVENTS_MAX}")));
         }
         _ => return Err(Failure::new(Code::Usage, "a node doesn't run this command for you: run it with `zyflow`")),
     })
+}
+
+/// `zyflow log`, which would wait for a revision that is still to come.
+async fn past_events(context: &Context, mut args: log::LogArgs) -> Result<Report, Failure> {
+    if let Some(Moment::Revision(to)) = &mut args.to {
+        *to = context.client()?.revision(context.read_now()).await?.min(*to);
+    }
+    log::run(context, args).await
 }

@@ -35,7 +35,7 @@ pub(super) struct LogArgs {
     from: Option<Moment>,
     /// End at this revision, time or rollback point.
     #[arg(long, value_name = "REV|TIME|POINT", value_parser = moment, conflicts_with = "follow")]
-    to: Option<Moment>,
+    pub(super) to: Option<Moment>,
     /// Also show new events as they happen, until Ctrl-C. If the node fails, another one continues without a gap.
     #[arg(long)]
     follow: bool,

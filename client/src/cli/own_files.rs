@@ -106,6 +106,7 @@ async fn follow_each_other(cluster: &DevCluster, globs: &[String], own: &Path, b
             policy: Some(v1::WritePolicy::Always.into()),
             convention: None,
             folder: None,
+            only_policy: false,
         };
         let add = |mut admin: AdminClient<_>| async move { admin.checkout_add(request).await };
         client.admin(0, WITHIN, add).await?;

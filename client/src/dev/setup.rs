@@ -275,6 +275,7 @@ pub(super) async fn bind(cluster: &DevCluster, number: u64) -> Result<(), DevErr
         policy: None,
         convention: None,
         folder: None,
+        only_policy: false,
     };
     let add = |mut admin: AdminClient<_>| async move { admin.checkout_add(request).await };
     client.admin(node, CALL_DEADLINE, add).await.map_err(setting_up("bind a checkout"))?;

@@ -11,7 +11,6 @@
 //!
 //! Deliberately not here: whether a revision may be read at all. Whoever asks looks at the horizon, before and after.
 
-mod breaker;
 mod key;
 mod memory;
 mod shared;
@@ -25,6 +24,7 @@ use tokio::runtime::Handle;
 use zyflow_api::ApiError;
 use zyflow_crypto::{KeyRing, Lineage};
 
+use crate::breaker::Breaker;
 use crate::config::Cache;
 use crate::metrics::{AnswerResult, Level, Metrics};
 use key::Keys;
@@ -131,7 +131,11 @@ impl Answers {
     /// Whether there is a shared cache that isn't asked for a while.
     #[must_use]
     pub fn is_shared_broken(&self) -> bool {
-        let shared = self.levels.as_ref().and_then(|kept| kept.shared.as_ref());
-        shared.is_some_and(Shared::is_broken)
+        self.breaker().is_some_and(|breaker| breaker.is_open())
+    }
+
+    /// That of the shared cache, where there is one.
+    pub(crate) fn breaker(&self) -> Option<Breaker> {
+        self.levels.as_ref()?.shared.as_ref().map(Shared::breaker)
     }
 }

@@ -25,8 +25,8 @@ use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 use zyflow_crypto::{KeyRing, Lineage, Purpose};
 
-use super::breaker::Breaker;
 use super::key::Key;
+use crate::breaker::Breaker;
 use crate::metrics::{AnswerResult, Level, Metrics};
 
 /// How long a read waits for what it may find: a fifth of what the first list of 10,000 tasks of the past takes.
@@ -71,7 +71,7 @@ struct Link {
     lineage: Lineage,
     kept_for: Duration,
     within: Within,
-    breaker: Mutex<Breaker>,
+    breaker: Breaker,
     connected: Mutex<Option<Connections>>,
     is_connecting: AtomicBool,
     puts: Arc<Semaphore>,
@@ -107,7 +107,7 @@ impl Shared {
             lineage,
             kept_for,
             within,
-            breaker: Mutex::new(Breaker::new()),
+            breaker: Breaker::new("redis"),
             connected: Mutex::default(),
             is_connecting: AtomicBool::new(false),
             puts: Arc::new(Semaphore::new(PUTS_MAX)),
@@ -125,9 +125,8 @@ impl Shared {
         self.link.connections(&self.runtime).is_some()
     }
 
-    /// Whether Redis isn't asked for a while.
-    pub(super) fn is_broken(&self) -> bool {
-        locked(&self.link.breaker).is_open()
+    pub(super) fn breaker(&self) -> Breaker {
+        self.link.breaker.clone()
     }
 
     /// What is kept under `key`, if that is found out in time.
@@ -165,7 +164,7 @@ impl Shared {
 impl Link {
     /// The connections, where the breaker lets through and there are any; else they are made, beside.
     fn connections(self: &Arc<Self>, runtime: &Handle) -> Option<Connections> {
-        if !locked(&self.breaker).lets_through(Instant::now()) {
+        if !self.breaker.lets_through() {
             return None;
         }
         let connected = locked(&self.connected).clone();
@@ -197,7 +196,7 @@ impl Link {
         match timeout(self.within.ask, redis::cmd("PING").query_async::<()>(&mut asking)).await {
             Ok(Ok(())) => {
                 *locked(&self.connected) = Some(connections);
-                locked(&self.breaker).succeeded();
+                self.breaker.close();
                 info!("the shared cache is used");
             }
             Ok(Err(error)) => self.failed(&error.to_string()),
@@ -223,7 +222,7 @@ impl Link {
                 return None;
             }
         };
-        locked(&self.breaker).succeeded();
+        self.breaker.close();
         match found {
             Found::Answer(answer) => {
                 Metrics::count_answer(Level::Shared, AnswerResult::Hit);
@@ -272,10 +271,8 @@ impl Link {
 
     /// Counts a failure; the one that opens the breaker ends the connections, on which late answers may still stand.
     fn failed(&self, reason: &str) {
-        let opened = locked(&self.breaker).failed(Instant::now());
-        if let Some(pause) = opened {
+        if self.breaker.failed(reason) {
             locked(&self.connected).take();
-            warn!(reason, ?pause, "the shared cache isn't asked for a while: reads go on without it");
         }
     }
 

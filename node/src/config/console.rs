@@ -62,6 +62,9 @@ impl Console {
             None if self.listen.is_some() => {
                 return Err(("console.url", "write the address that people open to reach console.listen".to_owned()));
             }
+            Some(_) if self.listen.is_none() => {
+                return Err(("console.listen", "write the port that serves console.url, or its proxy".to_owned()));
+            }
             Some(_) | None => {}
         }
         if self.cert.is_some() != self.key.is_some() || (self.cert.is_some() && self.listen.is_none()) {

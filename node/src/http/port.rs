@@ -22,7 +22,7 @@ use tracing::{debug, warn};
 
 use crate::stream::Io;
 
-/// Connections at once: four for each of 500 browsers. Further ones wait.
+/// Connections at once: six for each browser that gets events, and as many for programs. Further ones wait.
 const CONNECTIONS_MAX: usize = 2_048;
 
 /// How long a handshake may take.
@@ -30,6 +30,9 @@ const HANDSHAKE_WITHIN: Duration = Duration::from_secs(10);
 
 /// How long a connection may be without a request: longer than Prometheus and load balancers usually pause.
 const REQUEST_WITHIN: Duration = Duration::from_secs(75);
+
+/// How long an answer may lie unread before its connection is closed, and its memory freed.
+const UNREAD_MS_MAX: u32 = 30_000;
 
 /// Pause after a connection that can't be accepted.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -101,6 +104,7 @@ pub(crate) async fn serve(listener: TcpListener, mut tls: Option<Tls>, router: R
 
 async fn connection(stream: TcpStream, tls: Option<TlsAcceptor>, router: Router) -> io::Result<()> {
     stream.set_nodelay(true)?;
+    rustix::net::sockopt::set_tcp_user_timeout(&stream, UNREAD_MS_MAX)?;
     let address = stream.peer_addr()?;
     let stream: Box<dyn Io> = match tls {
         Some(tls) => Box::new(timeout(HANDSHAKE_WITHIN, tls.accept(stream)).await??),

@@ -7,6 +7,8 @@ use metrics_exporter_prometheus::PrometheusBuilder;
 use zyflow_crypto::Validity;
 use zyflow_raft::{Counts, Role, Status};
 
+use crate::breaker::Breaker;
+
 /// The state, as far as metrics tell of it.
 #[derive(Debug, Clone, Default)]
 pub struct Readings {
@@ -44,6 +46,8 @@ pub struct Readings {
     pub ca_certificate_left: Option<Duration>,
     /// Whether there is a shared cache that isn't asked for a while.
     pub is_shared_cache_broken: bool,
+    /// Those of the outside services that this node uses.
+    pub breakers: Vec<Breaker>,
 }
 
 impl Readings {
@@ -68,6 +72,7 @@ impl Readings {
                 counter!(name).absolute(value);
             }
             self.set_lags();
+            self.set_breakers();
             describe_gauge!("zyflow_build_info", "1, with the version of the program");
             gauge!("zyflow_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
             let process = metrics_process::Collector::default();
@@ -75,6 +80,17 @@ impl Readings {
             process.collect();
         });
         recorder.handle().render()
+    }
+
+    fn set_breakers(&self) {
+        const STATE: &str = "zyflow_breaker_state";
+        describe_gauge!(STATE, "1 for the state that the breaker of an outside service is in, otherwise 0");
+        for breaker in &self.breakers {
+            let now = breaker.state();
+            for state in Breaker::STATES {
+                gauge!(STATE, "service" => breaker.service, "state" => state).set(bit(state == now));
+            }
+        }
     }
 
     /// How far each other member is behind, as only the leader knows.

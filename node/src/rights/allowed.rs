@@ -93,7 +93,7 @@ impl Allowed {
     }
 
     /// What both allow.
-    fn and(&self, other: &Self) -> Self {
+    pub(super) fn and(&self, other: &Self) -> Self {
         let cluster = self.cluster.min(other.cluster);
         let scopes: BTreeSet<RecordId> = self.projects.keys().chain(other.projects.keys()).copied().collect();
         let lower = |scope| Some((scope, self.role(scope).min(other.role(scope))?));

@@ -11,7 +11,7 @@ use tonic::body::Body;
 use tonic::codegen::{Service, http};
 use zyflow_api::ApiError;
 use zyflow_api::v1::ErrorCode;
-use zyflow_crypto::AccessToken;
+use zyflow_crypto::{AccessToken, TokenKind};
 use zyflow_machine::record::Role;
 
 use super::{Asker, Looked, Rights, Scope, denied};
@@ -49,7 +49,7 @@ const fn call(path: &'static str, takes: Takes, what: &'static str) -> Call {
 }
 
 /// Every call that anybody may make.
-pub const CALLS: [Call; 44] = [
+pub const CALLS: [Call; 45] = [
     call("/zyflow.v1.Propose/Propose", Takes::Known, "change anything"),
     call("/zyflow.v1.Propose/ProposeOne", Takes::Known, "change anything"),
     call("/zyflow.v1.Query/Query", Takes::Sight, "read"),
@@ -82,6 +82,7 @@ pub const CALLS: [Call; 44] = [
     call("/zyflow.v1.Admin/RotateDataKey", Takes::Cluster(Role::Admin), "change the data key"),
     call("/zyflow.v1.Admin/Forget", Takes::Cluster(Role::Admin), "remove a text from the history"),
     call("/zyflow.v1.Admin/ForgetStatus", Takes::Cluster(Role::Admin), "see where a forgotten text is left"),
+    call("/zyflow.v1.Admin/ResetBreakers", Takes::Cluster(Role::Admin), "reset the breakers of a node"),
     call("/zyflow.v1.Admin/Verify", Takes::Cluster(Role::Reader), "compare digests"),
     call("/zyflow.v1.Admin/VerifyRange", Takes::Cluster(Role::Reader), "compare digests"),
     call("/zyflow.v1.Admin/CheckoutAdd", Takes::Sight, "bind a folder"),
@@ -148,7 +149,7 @@ where
             return Box::pin(std::future::ready(Ok(unknown.into_http())));
         };
         let caller = request.extensions().get::<Caller>();
-        let asker = caller.ok_or_else(nobody).and_then(|caller| who(caller, request.headers()));
+        let asker = caller.ok_or_else(nobody).and_then(|caller| who(call, caller, request.headers()));
         if call.takes == Takes::Anybody && asker.is_err() {
             return Box::pin(inner.call(request));
         }
@@ -183,11 +184,15 @@ async fn admit(rights: &Rights, call: &Call, asker: &Asker) -> Result<(), ApiErr
 }
 
 /// Whoever shows a token is what the token lets them be, whatever certificate the connection has.
-fn who(caller: &Caller, headers: &http::HeaderMap) -> Result<Asker, ApiError> {
+fn who(call: &Call, caller: &Caller, headers: &http::HeaderMap) -> Result<Asker, ApiError> {
     let shown = headers.get(http::header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     if let Some(token) = shown.and_then(|shown| shown.strip_prefix("Bearer ")) {
         let token: AccessToken =
             token.trim().parse().map_err(|error| ApiError::new(ErrorCode::Denied, format!("{error}")))?;
+        // A session can do what the console offers, which leaves out whatever would outlast it. This one call goes on to another node.
+        if token.kind != TokenKind::Program && call.path != "/zyflow.v1.Admin/ApproveJoin" {
+            return Err(denied("a session works over HTTP only: create a token with `zyflow auth token`".to_owned()));
+        }
         return Asker::showing(&token, caller.is_near);
     }
     if let Some(token) = &caller.token {

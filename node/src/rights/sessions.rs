@@ -39,7 +39,7 @@ impl Rights {
             ));
         }
         let token = generate(self.make_room(asker).await?, TokenKind::Link)?;
-        let until = self.store(asker, &asker.name, &token).await?;
+        let until = self.store(asker, &asker.name, &token, Role::Admin).await?;
         Ok((token, until))
     }
 
@@ -52,12 +52,12 @@ impl Rights {
         let (looked, ()) = self.look_for(&asker, |_| Ok(())).await?;
         let mut session = generate(link.principal, TokenKind::Session)?;
         session.number = link.number;
-        self.store(&asker, &looked.asker.name, &session).await?;
+        self.store(&asker, &looked.asker.name, &session, Role::Admin).await?;
         Ok(session)
     }
 
     /// A session for a person whom the provider has named. An account alone gives no right: somebody must have granted one to that name.
-    pub(crate) async fn admit(&self, name: &str) -> Result<AccessToken, ApiError> {
+    pub(crate) async fn admit(&self, name: &str, most: Role) -> Result<AccessToken, ApiError> {
         let known = self.newest_principal(name).await?.map(|(_, known)| known).filter(|known| !known.is_group);
         let allowed = {
             let view = self.view()?;
@@ -71,7 +71,7 @@ impl Rights {
         }
         let asker = Asker::known(name, Certificate::Client);
         let session = generate(self.make_room(&asker).await?, TokenKind::OpenId)?;
-        self.store(&asker, name, &session).await?;
+        self.store(&asker, name, &session, most).await?;
         Ok(session)
     }
 
@@ -104,12 +104,12 @@ impl Rights {
         self.view()?.principal(name).map_err(|error| tables_error(&error))
     }
 
-    async fn store(&self, asker: &Asker, name: &str, token: &AccessToken) -> Result<ClusterTime, ApiError> {
+    /// It may do what its owner may, up to the role `most`.
+    async fn store(&self, asker: &Asker, name: &str, token: &AccessToken, most: Role) -> Result<ClusterTime, ApiError> {
         let (note, life) =
             if token.kind == TokenKind::Link { (LINK_NOTE, LINK_LIFE) } else { (SESSION_NOTE, SESSION_LIFE) };
         let until = ClusterTime(wall_clock_ms().saturating_add(life.as_secs() * 1_000));
-        // No limit of its own: the owner's rights are the limit.
-        let made = Token { note: note.to_owned(), hash: token.hash(), role: Role::Admin, scope: RecordId::ROOT, until };
+        let made = Token { note: note.to_owned(), hash: token.hash(), role: most, scope: RecordId::ROOT, until };
         self.change(asker, name.to_owned(), RightsChange::TokenMade { number: token.number, token: made }).await?;
         Ok(until)
     }

@@ -13,9 +13,9 @@ use zyflow_api::v1::upgrade_request::Action;
 use zyflow_api::v1::{self, ErrorCode, NodeRole};
 use zyflow_checkout::beneath::Root;
 use zyflow_checkout::{CheckoutStatus, Handle};
-use zyflow_checkouts::CheckoutsError;
 use zyflow_checkouts::answers::{Wishes, checkout, rescan, resume};
 use zyflow_checkouts::list::Binding;
+use zyflow_checkouts::{CheckoutsError, ask_disk};
 use zyflow_crypto::holder::identity_of_person;
 use zyflow_crypto::{Lineage, Validity};
 use zyflow_machine::forget::Texts;
@@ -24,6 +24,7 @@ use zyflow_machine::record::Role;
 use zyflow_raft::{Consensus, Consistency};
 use zyflow_storage::tables::{Tables, TablesError};
 
+use crate::breaker::Breaker;
 use crate::checkouts::{self, Checkouts, Reach};
 use crate::config::Config;
 use crate::forget::{self, Has};
@@ -61,6 +62,8 @@ pub struct About {
     pub keys: Arc<Keys>,
     /// The cluster's level.
     pub upgrade: Upgrade,
+    /// Those of the outside services.
+    pub breakers: Vec<Breaker>,
 }
 
 /// The service.
@@ -120,15 +123,14 @@ impl AdminService {
         self.rights.look_for(asker, enough).await.map(|(looked, ())| looked)
     }
 
-    fn checkout_error(error: &CheckoutsError) -> Status {
-        ApiError::from(error).into()
+    fn breakers(&self) -> Vec<v1::Breaker> {
+        let shown =
+            |breaker: &Breaker| v1::Breaker { service: breaker.service.to_owned(), state: breaker.state().to_owned() };
+        self.about.breakers.iter().map(shown).collect()
     }
 
-    /// What tells the folder at a path from others; a path may lead to a disk that doesn't answer.
-    async fn folder_at(&self, path: &Path) -> Result<Option<String>, ApiError> {
-        let path = path.to_owned();
-        let looked = self.about.runtime.spawn_blocking(move || Root::identity_at(&path)).await;
-        looked.map_err(|error| ApiError::new(ErrorCode::NodeFailed, error.to_string()))
+    fn checkout_error(error: &CheckoutsError) -> Status {
+        ApiError::from(error).into()
     }
 
     /// The digest of what SQLite holds against the one kept for the same revision.
@@ -277,7 +279,17 @@ impl Admin for AdminService {
             data: config.node.data.display().to_string(),
             uptime_ms: u64::try_from(self.about.started.elapsed().as_millis()).unwrap_or(u64::MAX),
             certificate: Some(certificate(*self.about.validity.borrow())),
+            breakers: self.breakers(),
         }))
+    }
+
+    async fn reset_breakers(
+        &self,
+        _: Request<v1::ResetBreakersRequest>,
+    ) -> Result<Response<v1::ResetBreakersResponse>, Status> {
+        let breakers = self.breakers();
+        self.about.breakers.iter().for_each(Breaker::close);
+        Ok(Response::new(v1::ResetBreakersResponse { breakers }))
     }
 
     async fn cluster_status(
@@ -514,6 +526,9 @@ impl Admin for AdminService {
             // Edits in a folder have all rights of its owner, and a token may have fewer.
             return Err(ApiError::new(ErrorCode::Denied, "a token may not bind a folder: use a certificate").into());
         }
+        if request.get_ref().only_policy {
+            self.require_member(&request, &request.get_ref().path, "change the mode of a checkout").await?;
+        }
         let request = request.into_inner();
         let wishes = Wishes::try_from(&request)?;
         // What the caller just made must be known here: its project above all.
@@ -522,14 +537,15 @@ impl Admin for AdminService {
         let looked = self.require_in(&asker, &request.project, Role::Reader, "sync its files with a folder").await?;
         let reach = if looked.allowed.cluster == Some(Role::Admin) { Reach::Anywhere } else { Reach::BelowRoots };
         let path = Path::new(&request.path);
-        if request.folder.is_some() && request.folder != self.folder_at(path).await? {
+        if request.folder.is_some()
+            && request.folder != ask_disk(path, Root::identity_at).await.map_err(ApiError::from)?
+        {
             return Ok(Response::new(v1::CheckoutAddResponse { checkout: None }));
         }
         let owner = Asker::clone(&looked.asker);
         let added = checkouts::add(&self.checkouts, path, &request.project, reach, wishes, owner).await;
-        added.map_err(|error| Self::checkout_error(&error))?;
+        let root = added.map_err(|error| Self::checkout_error(&error))?;
         let all = self.checkouts.all().await;
-        let root = std::fs::canonicalize(path).unwrap_or_else(|_| path.to_path_buf());
         let added = all.iter().find(|(binding, _)| binding.root == root);
         let checkout = added.map(|(binding, status)| checkout(binding, status));
         Ok(Response::new(v1::CheckoutAddResponse { checkout }))

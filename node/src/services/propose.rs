@@ -32,6 +32,7 @@ use zyflow_storage::tables::{Tables, TablesError};
 use crate::metrics::Metrics;
 use crate::rights::{Asker, Looked, Rights, Scope as Place, asker};
 use crate::services::{read_error, tables_error};
+use crate::traces::{Parent, Proposal};
 
 /// Commands of one stream that may be under way: more than the 256 that a session's window could answer again.
 const OUTSTANDING_MAX: usize = 1_024;
@@ -52,13 +53,19 @@ const ASKED_AGAIN: u32 = 3;
 #[derive(Clone)]
 pub struct ProposeService {
     rights: Rights,
+    /// The span of the caller that is being served.
+    parent: Parent,
 }
 
 impl ProposeService {
     /// Proposes what `rights` allow.
     #[must_use]
     pub fn new(rights: Rights) -> Self {
-        Self { rights }
+        Self { rights, parent: Parent::default() }
+    }
+
+    fn for_caller<T>(&self, request: &Request<T>) -> Self {
+        Self { rights: self.rights.clone(), parent: Parent::of(request.metadata()) }
     }
 
     async fn answer(self, sender: Arc<Asker>, request: ProposeRequest) -> ProposeResponse {
@@ -105,7 +112,10 @@ impl ProposeService {
                 self.check_rollback(looked, scope, to, deadline).await?;
             }
         }
-        self.rights.propose(sender, call.command, deadline).await
+        let span = Proposal::begin(&call.command.body, self.parent);
+        let outcome = self.rights.propose(sender, call.command, deadline).await;
+        span.end(outcome.as_ref().ok());
+        outcome
     }
 
     /// Refuses a rollback that would bring another policy back. A policy that is set between this look and the rollback isn't seen.
@@ -197,7 +207,7 @@ fn policy_of(stored: &Stored) -> Option<(&str, &Policy)> {
     }
 }
 
-fn name(outcome: &Outcome) -> &'static str {
+pub(crate) fn name(outcome: &Outcome) -> &'static str {
     match outcome {
         Outcome::Accepted { .. } => "accepted",
         Outcome::Stale { .. } => "stale",
@@ -214,7 +224,7 @@ impl Propose for ProposeService {
         &self,
         request: Request<Streaming<ProposeRequest>>,
     ) -> Result<Response<Self::ProposeStream>, Status> {
-        let (service, sender) = (self.clone(), Arc::new(asker(&request)?));
+        let (service, sender) = (self.for_caller(&request), Arc::new(asker(&request)?));
         let answers = request
             .into_inner()
             .map(move |request| {
@@ -227,6 +237,6 @@ impl Propose for ProposeService {
 
     async fn propose_one(&self, request: Request<ProposeRequest>) -> Result<Response<ProposeResponse>, Status> {
         let sender = Arc::new(asker(&request)?);
-        Ok(Response::new(self.clone().answer(sender, request.into_inner()).await))
+        Ok(Response::new(self.for_caller(&request).answer(sender, request.into_inner()).await))
     }
 }

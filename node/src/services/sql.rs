@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::timeout;
 use zyflow_api::convert::part;
 use zyflow_api::v1::{self, ErrorCode, sql_value};
 use zyflow_api::{ApiError, MESSAGE_BYTES_MAX};
@@ -25,6 +26,12 @@ const TIME_MAX: Duration = Duration::from_mins(1);
 
 /// How long it may run where nobody says.
 const TIME_DEFAULT: Duration = Duration::from_secs(10);
+
+/// A script that runs longer than this gives way to everything else on the machine.
+const LONG_AFTER: Duration = Duration::from_secs(2);
+
+/// Its niceness from then on: 3% of a processor that others want too.
+const LONG_NICE: i32 = 15;
 
 /// Rows of an answer, where nobody says less.
 const ROWS_MAX: usize = 100_000;
@@ -89,11 +96,27 @@ async fn in_turn<T: Send + 'static>(
     };
     let is_unwanted = Arc::new(AtomicBool::new(false));
     let _waiting = Waiting(Arc::clone(&is_unwanted));
-    let done = tokio::task::spawn_blocking(move || {
-        let _turn = turn;
-        work(&is_unwanted)
-    });
-    done.await.map_err(|error| ApiError::new(ErrorCode::NodeFailed, format!("the script's thread failed: {error}")))
+    let failed = |error: &dyn std::error::Error| {
+        ApiError::new(ErrorCode::NodeFailed, format!("the script's thread failed: {error}"))
+    };
+    let ((begun, mut thread), (answer, mut done)) = (oneshot::channel(), oneshot::channel());
+    let run = move || {
+        // Whoever asked may have gone.
+        let _ = begun.send(rustix::thread::gettid());
+        let result = work(&is_unwanted);
+        drop(turn);
+        drop(answer.send(result));
+    };
+    // Not one of the pool's: a priority that was lowered can't be raised again.
+    std::thread::Builder::new().name("sql".to_owned()).spawn(run).map_err(|error| failed(&error))?;
+    if let Ok(result) = timeout(LONG_AFTER, &mut done).await {
+        return result.map_err(|error| failed(&error));
+    }
+    if let Ok(thread) = thread.try_recv() {
+        // It may have ended just now.
+        let _ = rustix::process::setpriority_process(Some(thread), LONG_NICE);
+    }
+    done.await.map_err(|error| failed(&error))
 }
 
 /// Somebody waits. Dropped with the call, also where that was cancelled.

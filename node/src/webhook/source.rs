@@ -78,7 +78,8 @@ impl Source {
                 };
                 Some(self.notice(revision, row.id, conflict.change, what))
             }
-            Some(Record::Comment(comment)) => {
+            // A later version comes of `zyflow forget`.
+            Some(Record::Comment(comment)) if row.previous.is_none() => {
                 let names = Some(mentions(&comment.text)).filter(|names| !names.is_empty())?;
                 let Record::Block(block) = self.record(comment.task)? else { return None };
                 let what = What::Mention { author: comment.author.clone(), names };

@@ -6,6 +6,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use axum::extract::State;
 use axum::response::sse::Event;
 use axum::response::{IntoResponse, Sse};
 use futures::stream::unfold;
@@ -13,6 +14,8 @@ use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
 use zyflow_client::watch::{Begin, News, Watch, WatchEvent, WatchFilter};
 
+use crate::Web;
+use crate::refusal::Refusal;
 use crate::visitor::Visitor;
 
 /// The shortest time between two messages: what happens meanwhile is told as one.
@@ -44,15 +47,15 @@ impl Touched {
     }
 }
 
-pub(crate) async fn stream(visitor: Visitor) -> impl IntoResponse {
+pub(crate) async fn stream(State(web): State<Web>, visitor: Visitor) -> Result<impl IntoResponse, Refusal> {
     // Without patience: where rights change or the watch breaks, the page connects again and reads everything.
     let watch = visitor.hosted.client.watch(WatchFilter::default(), Begin::Now, None, Some(Duration::ZERO));
-    let messages = unfold(watch, |mut watch| async move {
+    let messages = unfold((watch, web.place_for_stream()?), |(mut watch, place)| async move {
         let touched = next(&mut watch).await?;
-        Some((Event::default().json_data(touched), watch))
+        Some((Event::default().json_data(touched), (watch, place)))
     });
     // nginx would hold the messages back.
-    ([("x-accel-buffering", "no")], Sse::new(messages))
+    Ok(([("x-accel-buffering", "no")], Sse::new(messages)))
 }
 
 /// The next message; `None` = the stream ends.

@@ -6,7 +6,7 @@
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use axum::body::{Body, to_bytes};
+use axum::body::{Body, HttpBody as _, to_bytes};
 use axum::extract::{ConnectInfo, Request, State};
 use axum::http::{HeaderValue, header};
 use axum::middleware::Next;
@@ -17,10 +17,14 @@ use zyflow_client::Code;
 use zyflow_client::url::is_loopback;
 
 use crate::refusal::Refusal;
+use crate::visitor::identify;
 use crate::{BODY_BYTES_MAX, Web};
 
 /// How long the body of a request may take to arrive.
 const BODY_WITHIN: Duration = Duration::from_secs(30);
+
+/// Bytes of a body that are read before it is known whose it is.
+const STRANGER_BYTES_MAX: u64 = 16 << 10;
 
 /// The page may load its own files and call its own node. No text can become markup or a script.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; \
@@ -35,37 +39,45 @@ const HEADERS: [(&str, &str); 6] = [
     ("x-content-type-options", "nosniff"),
 ];
 
+/// Which port a request came to.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Port {
+    /// The HTTP port, from this machine.
+    Local,
+    /// The console's own.
+    Public,
+}
+
 /// Where a request was sent to.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Site {
     /// As a browser writes it: `https://tasks.example.com`.
     pub(crate) origin: String,
-    /// Whether the caller is on this machine, and not just a proxy.
+    /// Whether the caller is on this machine.
     pub(crate) is_near: bool,
 }
 
 impl Site {
-    fn of(host: &str, public: Option<&Url>, is_peer_near: bool) -> Option<Self> {
+    fn of(host: &str, public: Option<&Url>, port: Port) -> Option<Self> {
         let with = |scheme: &str| Url::parse(&format!("{scheme}://{host}")).ok();
-        if let Some(public) =
-            public.filter(|public| with(public.scheme()).is_some_and(|url| url.origin() == public.origin()))
-        {
-            return Some(Self { origin: public.origin().ascii_serialization(), is_near: false });
-        }
-        let local = with("http").filter(|url| is_peer_near && is_loopback(url))?;
-        Some(Self { origin: local.origin().ascii_serialization(), is_near: true })
+        let origin = match port {
+            Port::Local => with("http").filter(is_loopback)?.origin(),
+            Port::Public => with(public?.scheme())
+                .map(|url| url.origin())
+                .filter(|origin| Some(origin) == public.map(Url::origin).as_ref())?,
+        };
+        Some(Self { origin: origin.ascii_serialization(), is_near: port == Port::Local })
     }
 }
 
 pub(crate) async fn check(
-    State(web): State<Web>,
-    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    State((web, port)): State<(Web, Port)>,
     request: Request,
     next: Next,
 ) -> Result<Response, Refusal> {
     let (mut parts, body) = request.into_parts();
     let host = parts.headers.get(header::HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let site = Site::of(host, web.url.as_deref(), is_near(peer)).ok_or_else(|| {
+    let site = Site::of(host, web.url.as_deref(), port).ok_or_else(|| {
         Refusal::new(
             Code::Denied,
             format!("the console isn't served as `{host}`: use the address in console.url of the node's configuration"),
@@ -75,6 +87,9 @@ pub(crate) async fn check(
         return Err(of_another_page());
     }
     parts.extensions.insert(site);
+    if body.size_hint().upper().is_none_or(|bytes| bytes > STRANGER_BYTES_MAX) {
+        identify(&parts, &web).await?;
+    }
     // Read here, so that a slow sender holds no place among those that are worked on.
     let Ok(Ok(body)) = timeout(BODY_WITHIN, to_bytes(body, BODY_BYTES_MAX)).await else {
         let (size, time) = (BODY_BYTES_MAX >> 20, BODY_WITHIN.as_secs());
@@ -96,7 +111,7 @@ pub(crate) async fn only_this_machine(
     request: Request,
     next: Next,
 ) -> Result<Response, Refusal> {
-    if !is_near(peer) {
+    if !peer.ip().to_canonical().is_loopback() {
         let message = "this port has no TLS, so it serves the console only to its own machine: see [console] in the node's configuration";
         return Err(Refusal::new(Code::Denied, message));
     }
@@ -118,28 +133,24 @@ fn of_another_page() -> Refusal {
     )
 }
 
-fn is_near(peer: SocketAddr) -> bool {
-    peer.ip().to_canonical().is_loopback()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
-    fn a_host_is_the_configured_one_or_this_machine_for_callers_on_it() {
+    fn each_port_answers_only_to_its_own_names() {
         let public = Url::parse("https://tasks.example.com").unwrap();
-        for (host, is_peer_near, expected) in [
-            ("Tasks.Example.com:443", false, Some(("https://tasks.example.com", false))),
-            ("tasks.example.com", true, Some(("https://tasks.example.com", false))),
-            ("localhost:9000", true, Some(("http://localhost:9000", true))),
-            ("localhost:9000", false, None),
-            ("tasks.example.com:8443", true, None),
-            ("other.example.com", true, None),
-            ("", true, None),
+        for (host, port, expected) in [
+            ("Tasks.Example.com:443", Port::Public, Some(("https://tasks.example.com", false))),
+            ("tasks.example.com", Port::Local, None),
+            ("localhost:9000", Port::Local, Some(("http://localhost:9000", true))),
+            ("localhost:9000", Port::Public, None),
+            ("tasks.example.com:8443", Port::Public, None),
+            ("other.example.com", Port::Public, None),
+            ("", Port::Local, None),
         ] {
             let expected = expected.map(|(origin, is_near)| Site { origin: origin.to_owned(), is_near });
-            assert_eq!(Site::of(host, Some(&public), is_peer_near), expected, "{host}");
+            assert_eq!(Site::of(host, Some(&public), port), expected, "{host}");
         }
     }
 }

@@ -1,14 +1,15 @@
-//! What a node serves to browsers and to programs that speak HTTP: the console, and MCP.
+//! What a node serves to browsers and to programs that speak HTTP: the console, MCP, and the calls of ZyFlow until 0.6.
 //!
 //! ```text
 //!   request ─▶ guard: host, origin ─▶ visitor: cookie or token ─▶ a command of `zyflow` ─▶ the node's gRPC services, over a pipe
 //! ```
 //! This crate is a client of the node that it runs in. It sees no tables and decides no rights: each visitor gets a connection that carries their
-//! token, and the services treat it like any other. It keeps nothing between requests either, so any node can answer any of them.
+//! token, and the services treat it like any other. Any node can answer any request: nothing is kept between them but the "active project" of the former calls.
 
 mod assets;
 mod commands;
 mod events;
+mod former;
 mod guard;
 mod login;
 mod mcp;
@@ -26,12 +27,15 @@ use axum::middleware::{from_fn, from_fn_with_state};
 use axum::routing::{any, get, post};
 use reqwest::Url;
 use tokio::io::DuplexStream;
-use tokio::sync::Semaphore;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use zyflow_api::ApiError;
+use zyflow_client::Code;
 use zyflow_crypto::{AccessToken, Connector};
+use zyflow_machine::record::Role;
 
 pub use assets::left_out;
 pub use oidc::Provider;
+use refusal::Refusal;
 pub use zyflow_client::url::private_url;
 
 /// How long a session lasts: a working day.
@@ -42,6 +46,9 @@ const BODY_BYTES_MAX: usize = 2 << 20;
 
 /// Requests of visitors that are worked on at once; each may hold a list of 20,000 tasks. Others wait.
 const WORKING_MAX: usize = 16;
+
+/// Streams of events at once: three quarters of the node's watches, so that `zyflow log` still gets one.
+const STREAMS_MAX: usize = 192;
 
 /// How long a call of the cluster may take.
 const WITHIN: Duration = Duration::from_secs(10);
@@ -76,8 +83,8 @@ pub trait Host: Send + Sync + 'static {
     fn connector(&self) -> &Connector;
     /// Replaces a link by a session.
     async fn redeem(&self, link: &Credential) -> Result<AccessToken, ApiError>;
-    /// A session for a person whom the provider has named.
-    async fn admit(&self, name: &str) -> Result<AccessToken, ApiError>;
+    /// A session for a person whom the provider has named, with no role above `most`.
+    async fn admit(&self, name: &str, most: Role) -> Result<AccessToken, ApiError>;
     /// Ends a session.
     async fn sign_out(&self, session: &Credential) -> Result<(), ApiError>;
 }
@@ -90,6 +97,8 @@ pub struct Web {
     oidc: Option<Arc<oidc::Oidc>>,
     host: Arc<dyn Host>,
     working: Arc<Semaphore>,
+    streams: Arc<Semaphore>,
+    active: former::ActiveProjects,
 }
 
 impl Web {
@@ -101,18 +110,35 @@ impl Web {
             oidc: settings.provider.map(|provider| Arc::new(oidc::Oidc::new(provider))),
             host: Arc::new(host),
             working: Arc::new(Semaphore::new(WORKING_MAX)),
+            streams: Arc::new(Semaphore::new(STREAMS_MAX)),
+            active: former::active_projects(),
         }
     }
 
     /// The paths of a port without TLS: other machines get `probes` and nothing else. Requests must carry their `ConnectInfo`.
     pub fn for_this_machine(&self, probes: Router) -> Router {
-        self.for_everybody()
+        self.router(guard::Port::Local)
             .route_layer(from_fn(guard::only_this_machine))
             .merge(probes.route_layer(from_fn(guard::no_pages)))
     }
 
-    /// The paths of the console's own port. Requests must carry their `ConnectInfo`.
+    /// The paths of the console's own port.
     pub fn for_everybody(&self) -> Router {
+        self.router(guard::Port::Public)
+    }
+
+    /// A place for a stream of events, to be held as long as that runs.
+    fn place_for_stream(&self) -> Result<OwnedSemaphorePermit, Refusal> {
+        let full = |_| {
+            Refusal::new(
+                Code::Overloaded,
+                format!("this node already sends events to {STREAMS_MAX} browsers and sockets: use another node"),
+            )
+        };
+        Arc::clone(&self.streams).try_acquire_owned().map_err(full)
+    }
+
+    fn router(&self, port: guard::Port) -> Router {
         assets::router()
             .route("/login", get(login::ways))
             .route("/login/link", post(login::by_link))
@@ -126,9 +152,10 @@ impl Web {
             .route("/api/events", get(events::stream))
             .route("/api/nodes", get(nodes::list))
             .route("/api/joins", post(nodes::joins))
+            .merge(former::router())
             .route("/mcp", any(mcp::serve))
             .route_layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
-            .route_layer(from_fn_with_state(self.clone(), guard::check))
+            .route_layer(from_fn_with_state((self.clone(), port), guard::check))
             .with_state(self.clone())
     }
 }

@@ -13,6 +13,7 @@ use tracing::info;
 use zyflow_client::Code;
 use zyflow_crypto::AccessToken;
 use zyflow_crypto::holder::identity_of_person;
+use zyflow_machine::record::Role;
 
 use crate::guard::Site;
 use crate::oidc::{Attempt, Device, Oidc, Polled};
@@ -100,7 +101,7 @@ pub(crate) async fn from_provider(
         let code = returned.code.ok_or_else(|| {
             Refusal::new(Code::Denied, format!("the provider didn't sign you in: {}", returned.error))
         })?;
-        admit(&web, &provider(&web)?.name_by_code(&attempt, &code, &callback(&site)).await?).await
+        admit(&web, &provider(&web)?.name_by_code(&attempt, &code, &callback(&site)).await?, Role::Admin).await
     };
     let result = match session.await {
         Ok(session) => Cookie::session(&web, &site).set(&session.to_string(), SESSION_LIFE),
@@ -121,18 +122,19 @@ pub(crate) struct Poll {
 pub(crate) async fn finish_device(State(web): State<Web>, Json(poll): Json<Poll>) -> Result<Json<Value>, Refusal> {
     Ok(Json(match provider(&web)?.poll_device(&poll.device_code).await? {
         Polled::Waiting(reason) => json!({ "waiting": reason }),
-        Polled::Named(name) => json!({ "token": admit(&web, &name).await?.to_string(), "name": name }),
+        // It is handed to programs, which shouldn't change rights.
+        Polled::Named(name) => json!({ "token": admit(&web, &name, Role::Member).await?.to_string(), "name": name }),
     }))
 }
 
-async fn admit(web: &Web, name: &str) -> Result<AccessToken, Refusal> {
+async fn admit(web: &Web, name: &str, most: Role) -> Result<AccessToken, Refusal> {
     if identity_of_person(&web.cluster, name).is_none() {
         let message = format!(
             "the provider calls you `{name}`, which can't be a person's name here: ask an administrator about console.oidc.claim"
         );
         return Err(Refusal::new(Code::Denied, message));
     }
-    let session = web.host.admit(name).await?;
+    let session = web.host.admit(name, most).await?;
     info!(name, "signed in by the OpenID provider");
     Ok(session)
 }

@@ -11,7 +11,7 @@ use zyflow_client::{ClientError, Code, Exit};
 #[derive(Debug)]
 pub(crate) struct Refusal {
     status: StatusCode,
-    code: Code,
+    pub(crate) code: Code,
     pub(crate) message: String,
 }
 

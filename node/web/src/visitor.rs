@@ -26,8 +26,7 @@ impl FromRequestParts<Web> for Visitor {
     type Rejection = Refusal;
 
     async fn from_request_parts(parts: &mut Parts, web: &Web) -> Result<Self, Refusal> {
-        let credential = credential(parts, web).map_err(|reason| Refusal::new(Code::Denied, reason).of_token())?;
-        let name = web.host.identify(&credential).await.map_err(|error| Refusal::from(error).of_token())?;
+        let (credential, name) = identify(parts, web).await?;
         let Ok(Ok(place)) = timeout(WITHIN, Arc::clone(&web.working).acquire_owned()).await else {
             return Err(Refusal::new(Code::Overloaded, "this node has too many requests, and did nothing: try again"));
         };
@@ -35,6 +34,13 @@ impl FromRequestParts<Web> for Visitor {
         let client = Client::in_process(&web.cluster, move || host.connect(&shown));
         Ok(Self { hosted: Hosted { client, name }, credential, _place: place })
     }
+}
+
+/// The token of a request, and whose it is.
+pub(crate) async fn identify(parts: &Parts, web: &Web) -> Result<(Credential, String), Refusal> {
+    let credential = credential(parts, web).map_err(|reason| Refusal::new(Code::Denied, reason).of_token())?;
+    let name = web.host.identify(&credential).await.map_err(|error| Refusal::from(error).of_token())?;
+    Ok((credential, name))
 }
 
 fn credential(parts: &Parts, web: &Web) -> Result<Credential, String> {

@@ -3,7 +3,7 @@
 import { html } from 'htm/preact';
 import { useEffect, useState } from 'preact/hooks';
 import { call, rows } from './api.js';
-import { onTypes, useAction, useLive, useNow } from './hooks.js';
+import { everyFewSeconds, onTypes, useAction, useLive, useNow } from './hooks.js';
 import { language, switchLanguage, t } from './language.js';
 import { follow, listen } from './live.js';
 import { Empty, Loaded, Problem, Select, plain, text } from './parts.js';
@@ -34,7 +34,8 @@ export function App({ name }) {
   const projects = useLive(async () => (await rows('project list')).map((each) => each.name), [], onTypes('project'));
   const project = projects.data?.find((each) => each === route.project);
   const ofProject = (command) => async () => (project ? rows(command, { project }) : []);
-  const role = useLive(ofProject('auth check reader'), [project], onTypes('right', 'group')).data?.[0]?.role;
+  // Who sees only some projects gets no events about rights.
+  const role = useLive(ofProject('auth check reader'), [project], everyFewSeconds()).data?.[0]?.role;
   const changes = useLive(ofProject('change list'), [project], onTypes('change'));
   const conflicts = useLive(ofProject('conflict list'), [project], onTypes('conflict', 'change'));
   const tasks = useTasks({ project });

@@ -76,9 +76,15 @@ export function useAction() {
   return [act, error];
 }
 
-/** Like `useState`, but kept in `storage`: a draft outlasts updates, reloads and the end of a session. `undefined` removes it. */
+/**
+ * `[value, set, sent]`, kept in `storage`: a draft outlasts updates, reloads and the end of a session. `sent()` removes it, unless somebody has
+ * typed on while it was being sent.
+ */
 export function useStored(key, storage = sessionStorage) {
   const [known, setKnown] = useState({});
+  const value = known.key === key ? known.value : (JSON.parse(storage.getItem(key)) ?? undefined);
+  const newest = useRef();
+  newest.current = value;
   function set(value) {
     setKnown({ key, value });
     try {
@@ -88,7 +94,7 @@ export function useStored(key, storage = sessionStorage) {
       // The storage is full: the page still has it.
     }
   }
-  return [known.key === key ? known.value : (JSON.parse(storage.getItem(key)) ?? undefined), set];
+  return [value, set, () => JSON.stringify(newest.current) === JSON.stringify(value) && set(undefined)];
 }
 
 /** The time, which moves on every few seconds: claims end without an event. */

@@ -4,12 +4,13 @@ import assert from 'node:assert/strict';
 import { once } from 'node:events';
 import fs from 'node:fs';
 import http from 'node:http';
+import http2 from 'node:http2';
 import { after, afterEach, describe, it } from 'node:test';
 import { Client } from '@modelcontextprotocol/sdk/client/index.js';
 import { StreamableHTTPClientTransport } from '@modelcontextprotocol/sdk/client/streamableHttp.js';
 import Provider from 'oidc-provider';
 import { Browser, inspect, press, sees } from './browser.js';
-import { Cluster, freePort, listen, program, run, until } from './cluster.js';
+import { Cluster, WITHIN_MS, freePort, listen, program, run, until } from './cluster.js';
 
 const provider = http.createServer();
 const [issuer, port] = [`http://127.0.0.1:${await listen(provider)}`, await freePort()];
@@ -78,6 +79,12 @@ describe('access', () => {
     assert.equal(await status(admin, 'auth token longer'), 403);
     assert.equal(await status(await tokenOf('dev', 'admin'), 'auth grant bob admin'), 403);
     assert.equal(await status(member, `--profile ${cluster.dir}/client.toml auth grant ann admin`), 403);
+    assert.equal(await status(member, 'log --limit=1 --to=99999999'), 200);
+    const [{ endpoint }] = await cluster.zyflow('status');
+    const grpc = http2.connect(`https://${endpoint}`, { rejectUnauthorized: false });
+    const call = { ':method': 'POST', ':path': '/zyflow.v1.Admin/CreateJoinToken', 'content-type': 'application/grpc', ...bearer(admin) };
+    const [answer] = await once(grpc.request(call).end(Buffer.alloc(5)), 'response').finally(() => grpc.destroy());
+    assert.match(decodeURIComponent(answer['grpc-message']), /a session works over HTTP only/);
     const file = cluster.file(1, 'add-login');
     for (const line of [`change create a/tasks.md --project demo --from ${file}`, `spec check ${file}`, 'checkout list']) {
       assert.match((await (await post('/api/command', line.split(' '), bearer(admin))).json()).error, /a node doesn't run this command/);
@@ -100,11 +107,16 @@ describe('access', () => {
     assert.deepEqual([await get('/metrics', { host: 'node.example' }), await get('/metrics', { origin: cluster.url(2) })], [200, 403]);
     assert.match((await fetch(cluster.url())).headers.get('content-security-policy'), /^default-src 'none'; script-src 'self';/);
     assert.equal((await (await post('/api/command', ['x'.repeat(2 << 20)], token)).json()).code, 'E-LIMIT');
+    assert.equal((await post('/login/link', 'x'.repeat(20_000))).status, 401);
   });
 
   it('ends a stream when its token does', async () => {
-    const token = await tokenOf('ann', 'reader', '5s');
-    assert.match(await (await fetch(`${cluster.url()}/api/events`, { headers: bearer(token) })).text(), /^data: /);
+    // Again, where the machine was so slow that the token had ended before the stream began.
+    const token = await until('a stream that ends', async () => {
+      const token = await tokenOf('ann', 'reader', '3s');
+      const stream = await fetch(`${cluster.url()}/api/events`, { headers: bearer(token), signal: AbortSignal.timeout(WITHIN_MS) });
+      return (await stream.text()).startsWith('data: ') && token;
+    });
     assert.equal(await status(token, 'task list'), 401);
   });
 
@@ -128,7 +140,7 @@ describe('access', () => {
   });
 
   it('signs in a machine without a browser', async () => {
-    await cluster.zyflow('auth', 'grant', 'fay', 'member');
+    await cluster.zyflow('auth', 'grant', 'fay', 'admin');
     const login = run(program('zyflow'), ['login', cluster.url(3)], { timeout: 120_000 });
     let said = '';
     login.child.stderr.on('data', (chunk) => (said += chunk));
@@ -138,6 +150,7 @@ describe('access', () => {
     await atProvider(page, 'fay@example.com');
     const who = await post('/api/command', ['auth', 'who'], bearer((await login).stdout.trim()));
     assert.equal((await who.json()).items[0].name, 'fay');
+    assert.equal(await status((await login).stdout.trim(), 'auth grant bob admin'), 403);
     await assert.rejects(run(program('zyflow'), ['login', cluster.url(1)]), /no section \[console.oidc\]/);
   });
 

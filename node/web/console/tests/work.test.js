@@ -47,6 +47,10 @@ describe('work in the console', () => {
     fs.appendFileSync(cluster.file(3, 'moves'), '- [ ] 1.3 Oil the gate\n');
     await sees(ann, 'Oil the gate');
     await ann.getByLabel('New task').fill('--help the neighbours');
+    await ann.route('**/api/command', async (route) => {
+      if (route.request().postDataJSON()[1] === 'add') await ann.getByLabel('New task').fill('Typed meanwhile');
+      await route.continue().catch(() => {});
+    });
     await press(ann, 'Add');
     await cluster.untilFileHas(2, 'moves', '- [ ] --help the neighbours');
 
@@ -54,6 +58,7 @@ describe('work in the console', () => {
     await bob.reload();
     await sees(bob, 'Oil the gate');
     assert.equal(await card(bob).count(), 1);
+    assert.equal(await ann.getByLabel('New task').inputValue(), 'Typed meanwhile');
   });
 
   it('shares one stream among tabs, and tells the second of two that drag one card', async () => {
@@ -147,8 +152,9 @@ describe('work in the console', () => {
     await cluster.as('bob', 'task', 'comment', 'notices#1.1', 'Not for @anna or mail@ann');
     await cluster.as('bob', 'task', 'comment', 'notices#1.1', 'Two tons, @ann.');
     await sees(ann, 'Inbox 1');
-    await cluster.as('bob', 'task', 'claim', 'notices#1.1', '--lease', '5s');
+    const { claim } = await cluster.as('bob', 'task', 'claim', 'notices#1.1', '--lease', '5s');
     await cluster.as('bob', 'task', 'release', 'notices#1.1');
+    const isReleasedInTime = Date.now() < Date.parse(claim.until);
     await cluster.as('ann', 'task', 'claim', 'notices#1.2', '--lease', '5s');
     await view(ann, 'inbox');
     await sees(ann, 'Two tons');
@@ -157,7 +163,7 @@ describe('work in the console', () => {
     await untilTold('`bob` mentioned `ann` ');
     await untilTold('The claim of `ann`');
     assert.deepEqual(
-      told.filter((text) => /claim of `bob`|tons|gravel/.test(text)),
+      told.filter((text) => /tons|gravel/.test(text) || (isReleasedInTime && text.includes('claim of `bob`'))),
       [],
     );
   });
@@ -203,6 +209,8 @@ describe('work in the console', () => {
     await dan.getByLabel('Project').selectOption('garden');
     await sees(dan, 'Plant leeks');
     assert.equal(await dan.locator('[draggable=true], form').count(), 0);
+    await cluster.zyflow('auth', 'grant', 'dan', 'member', '--project', 'garden');
+    await dan.getByLabel('New task').waitFor();
     await cluster.zyflow('change', 'delete', 'beds');
     await sees(dan, 'This project has no tasks.');
     await press(person('dan'), 'Remove');

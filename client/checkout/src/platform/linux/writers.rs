@@ -32,9 +32,18 @@ fn has_open(process: &Path, name: &str, stamp: Stamp) -> bool {
     files.flatten().any(|file| {
         let path = file.path();
         let is_named = fs::read_link(&path).is_ok_and(|target| target.file_name().is_some_and(|last| last == name));
-        let is_it = is_named && fs::metadata(&path).is_ok_and(|found| stamp.is_of(found.dev(), found.ino()));
-        is_it && is_for_writing(&process.join("fdinfo").join(file.file_name()))
+        is_named && is_for_writing(&process.join("fdinfo").join(file.file_name())) && is_file(&path, stamp)
     })
+}
+
+/// By what the kernel has in memory: another file of that name may lie on a network drive that doesn't answer.
+fn is_file(path: &Path, stamp: Stamp) -> bool {
+    use rustix::fs::{AtFlags, CWD, StatxFlags, makedev, statx};
+    match statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::INO) {
+        Ok(found) => stamp.is_of(makedev(found.stx_dev_major, found.stx_dev_minor), found.stx_ino),
+        Err(rustix::io::Errno::NOSYS) => fs::metadata(path).is_ok_and(|found| stamp.is_of(found.dev(), found.ino())),
+        Err(_) => false,
+    }
 }
 
 fn is_for_writing(info: &Path) -> bool {

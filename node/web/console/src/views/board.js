@@ -53,12 +53,12 @@ function matches(query, change, assignee) {
 }
 
 function NewTask({ name, project, paths, change }) {
-  const [draft = {}, setDraft] = useStored(`${name}: new task in ${project}`);
+  const [draft = {}, setDraft, sent] = useStored(`${name}: new task in ${project}`);
   const [act, error] = useAction();
   const target = draft.change ?? change ?? paths[0][0];
   async function add() {
     await zyflow('task add', { project }, target, draft.title);
-    setDraft(undefined);
+    sent();
   }
   return html`<form class="fields" onSubmit=${act(add)}>
     <${Field} label=${t('New task')} required value=${draft.title} onInput=${(title) => setDraft({ title, change: target })} />

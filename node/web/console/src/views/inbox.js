@@ -9,8 +9,11 @@ import { Empty, List, Loaded, text } from '../parts.js';
 import { Link, toView } from '../route.js';
 import { isClaimed, isOpen } from '../tasks.js';
 
-/** The newest comments, of all projects, that are searched for the visitor's name. */
-const COMMENTS_MAX = 1_000;
+/** The newest revisions, of all projects, whose comments are searched for the visitor's name. */
+const REVISIONS_MAX = 20_000;
+
+/** Comments in one answer. */
+const PAGE = 1_000;
 
 /** A claim is told of so long before its end. */
 const WARNING_MS = 10 * 60_000;
@@ -22,9 +25,15 @@ const mentions = (comment, name) =>
 export function useInbox({ name, tasks, now }) {
   const [readUpTo = 0, setReadUpTo] = useStored(`${name}: inbox read up to`, localStorage);
   async function load(before) {
-    const found = await rows('log', { type: 'commented', limit: COMMENTS_MAX, from: before?.newest });
-    const mine = found.filter((each) => each.revision !== before?.newest && mentions(each.detail.text, name));
-    return { newest: found.at(-1)?.revision, items: [...mine.reverse(), ...(before?.items ?? [])] };
+    const [{ horizon, revision }] = await rows('retention show');
+    // By record: `zyflow forget` makes a new version of a comment, which has to replace the old one.
+    const found = new Map(before?.items.map((each) => [each.record, each]).reverse());
+    for (let from = Math.max(horizon, revision - REVISIONS_MAX, before?.revision ?? 0) + 1; from <= revision;) {
+      const page = await rows('log', { type: 'commented', from, to: revision, limit: PAGE });
+      for (const each of page) found.set(each.record, each);
+      from = page.length < PAGE ? Infinity : Math.max(from + 1, page.at(-1).revision);
+    }
+    return { revision, items: [...found.values()].filter((each) => mentions(each.detail.text, name)).reverse() };
   }
   const comments = useLive(load, [name], onTypes('commented'));
   const claims =

@@ -16,7 +16,12 @@ const NOTES = new Map([
 const ofRights = onTypes('principal', 'right', 'group', 'owner', 'token');
 
 export function People({ name, role, project, projects }) {
-  const state = useLive(() => Promise.all([rows('auth list'), rows('auth who')]), [], ofRights);
+  const isTime = everyFewSeconds();
+  const state = useLive(
+    () => Promise.all([rows('auth list'), rows('auth who')]),
+    [],
+    (message) => ofRights(message) || isTime(),
+  );
   return html`<${Loaded} state=${state}
     >${([people, [me]]) => {
       const isAdmin = me.role === 'admin';

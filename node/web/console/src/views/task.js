@@ -66,7 +66,7 @@ function Claim({ name, task, now, isEditable }) {
 
 /** Only fields that were edited are saved. What others have set in them meanwhile is shown before it is replaced. */
 function Fields({ name, task, isEditable }) {
-  const [stored, setDraft] = useStored(`${name}: fields of ${task.id}`);
+  const [stored, setDraft, sent] = useStored(`${name}: fields of ${task.id}`);
   const [act, error] = useAction();
   const draft = isEditable ? stored : undefined;
   const saved = {
@@ -83,7 +83,7 @@ function Fields({ name, task, isEditable }) {
   async function save() {
     const label = draft.values.label?.split(',').map((each) => each.trim());
     await zyflow('task set', { ...draft.values, label, expect: task.version }, task.id);
-    setDraft(undefined);
+    sent();
   }
   return html`<form onSubmit=${act(save)}>
     <fieldset class="fields" disabled=${!isEditable}>
@@ -107,11 +107,11 @@ function Fields({ name, task, isEditable }) {
 }
 
 function NewComment({ name, task }) {
-  const [draft, setDraft] = useStored(`${name}: comment on ${task.id}`);
+  const [draft, setDraft, sent] = useStored(`${name}: comment on ${task.id}`);
   const [act, error] = useAction();
   async function send() {
     await zyflow('task comment', {}, task.id, draft);
-    setDraft(undefined);
+    sent();
   }
   return html`<form class="fields" onSubmit=${act(send)}>
     <${Field} label=${t('New comment (@name tells somebody)')} tag="textarea" dir="auto" required value=${draft} onInput=${setDraft} />

@@ -1,4 +1,4 @@
-//! A circuit breaker, pure: whether a server that may be slow or gone is asked at all. Time is an argument.
+//! Circuit breakers: whether an outside service that may be slow or gone is asked at all. None stands between nodes.
 //!
 //! ```text
 //!             FAILURES_MAX failures in a row                 the pause is over
@@ -8,11 +8,13 @@
 //!     └────────────────────────────────────────────────────────────── it succeeded ──┘
 //! ```
 
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
 
-/// Failures in a row after which nobody is let through: so many reads wait in vain.
+/// Failures in a row after which nobody is let through: so many calls wait in vain.
 const FAILURES_MAX: u32 = 3;
 
 /// First pause.
@@ -21,16 +23,87 @@ const PAUSE_MIN: Duration = Duration::from_secs(1);
 /// Longest pause: how long after its return a server is found again.
 const PAUSE_MAX: Duration = Duration::from_secs(30);
 
-/// See the module.
+/// How often somebody who waits for a breaker looks at it.
+const LOOK_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The breaker of one service. Clones share it.
+#[derive(Clone, Debug)]
+pub struct Breaker {
+    /// What metrics and `zyflow status` call the service.
+    pub service: &'static str,
+    circuit: Arc<Mutex<Circuit>>,
+}
+
+impl Breaker {
+    /// What [`Breaker::state`] can say.
+    pub const STATES: [&str; 3] = ["closed", "open", "half-open"];
+
+    pub(crate) fn new(service: &'static str) -> Self {
+        Self { service, circuit: Arc::new(Mutex::new(Circuit::new())) }
+    }
+
+    /// Whether the service may be asked now. Whoever is told so has to report how it went.
+    pub(crate) fn lets_through(&self) -> bool {
+        self.circuit().lets_through(Instant::now())
+    }
+
+    /// Waits until it may.
+    pub(crate) async fn until_let_through(&self) {
+        while !self.lets_through() {
+            sleep(LOOK_INTERVAL).await;
+        }
+    }
+
+    /// The service has answered, or somebody says that it will.
+    pub(crate) fn close(&self) {
+        let mut circuit = self.circuit();
+        if circuit.is_open() {
+            info!(service = self.service, "a breaker is closed again");
+        }
+        circuit.succeeded();
+    }
+
+    /// The service has failed, or took too long. Gives whether that opened the breaker.
+    pub(crate) fn failed(&self, reason: &str) -> bool {
+        let opened = self.circuit().failed(Instant::now());
+        opened
+            .inspect(|pause| {
+                warn!(service = self.service, reason, ?pause, "a service keeps failing, and isn't asked for a while")
+            })
+            .is_some()
+    }
+
+    /// Whether the service isn't asked as usual.
+    pub(crate) fn is_open(&self) -> bool {
+        self.circuit().is_open()
+    }
+
+    /// One of [`Breaker::STATES`].
+    #[must_use]
+    pub fn state(&self) -> &'static str {
+        let [closed, open, half_open] = Self::STATES;
+        match self.circuit().state {
+            State::Closed { .. } => closed,
+            State::Open { until } if Instant::now() < until => open,
+            State::Open { .. } | State::Trying => half_open,
+        }
+    }
+
+    fn circuit(&self) -> MutexGuard<'_, Circuit> {
+        self.circuit.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// The rules, pure: time is an argument.
 #[derive(Debug)]
-pub(super) struct Breaker {
+struct Circuit {
     state: State,
     pause: Duration,
 }
 
 /// Where a breaker stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum State {
+enum State {
     /// All are let through; so many failed in a row.
     Closed { failures: u32 },
     /// Nobody is, until then.
@@ -39,13 +112,13 @@ pub(super) enum State {
     Trying,
 }
 
-impl Breaker {
-    pub(super) fn new() -> Self {
+impl Circuit {
+    fn new() -> Self {
         Self { state: State::Closed { failures: 0 }, pause: PAUSE_MIN }
     }
 
     /// Whether somebody may go now; each who is told so reports how it went.
-    pub(super) fn lets_through(&mut self, now: Instant) -> bool {
+    fn lets_through(&mut self, now: Instant) -> bool {
         match self.state {
             State::Closed { .. } => true,
             State::Open { until } if now >= until => {
@@ -57,12 +130,12 @@ impl Breaker {
     }
 
     /// It went well.
-    pub(super) fn succeeded(&mut self) {
+    fn succeeded(&mut self) {
         *self = Self::new();
     }
 
     /// It failed, or took too long. Gives the pause where that opened the breaker.
-    pub(super) fn failed(&mut self, now: Instant) -> Option<Duration> {
+    fn failed(&mut self, now: Instant) -> Option<Duration> {
         match self.state {
             State::Closed { failures } if failures + 1 < FAILURES_MAX => {
                 self.state = State::Closed { failures: failures + 1 };
@@ -78,7 +151,7 @@ impl Breaker {
     }
 
     /// Whether nobody is let through as usual.
-    pub(super) fn is_open(&self) -> bool {
+    fn is_open(&self) -> bool {
         !matches!(self.state, State::Closed { .. })
     }
 }
@@ -87,8 +160,8 @@ impl Breaker {
 mod tests {
     use super::*;
 
-    fn opened(now: Instant) -> Breaker {
-        let mut breaker = Breaker::new();
+    fn opened(now: Instant) -> Circuit {
+        let mut breaker = Circuit::new();
         let pauses: Vec<_> = (0..FAILURES_MAX).map(|_| breaker.failed(now)).collect();
         assert_eq!(pauses, [None, None, Some(PAUSE_MIN)]);
         breaker
@@ -97,7 +170,7 @@ mod tests {
     #[test]
     fn it_opens_after_failures_in_a_row_and_not_for_single_ones() {
         let now = Instant::now();
-        let mut breaker = Breaker::new();
+        let mut breaker = Circuit::new();
         for _ in 0..10 {
             breaker.failed(now);
             breaker.failed(now);

@@ -1,0 +1,193 @@
+//! `zyflow checkout mode`: a folder comes to ZyFlow step by step, and can go back the same way.
+//!
+//! ```text
+//!   observe ◀──────────▶ mirror ◀──────────▶ both
+//!   not bound            --write off         --write clean
+//! ```
+//! Between mirror and both a checkout keeps what it has agreed on with the cluster, so what happened meanwhile is merged as usual.
+
+use std::path::PathBuf;
+
+use clap::{Args, ValueEnum};
+use serde_json::{Value, json};
+use zyflow_api::v1;
+use zyflow_machine::command::Body;
+
+use super::{AddArgs, Keeper, TakeArg, WriteArg, absolute, add, all_nodes, bind};
+use crate::cli::checkout_preview::{effects, risks};
+use crate::cli::context::Context;
+use crate::cli::report::{Failure, Output, Report};
+use crate::client::Client;
+use crate::code::Code;
+
+#[derive(Debug, Args)]
+pub(in crate::cli) struct ModeArgs {
+    /// The folder.
+    path: PathBuf,
+    /// The mode to go to [default: stay, and report whether the next step is safe].
+    #[arg(value_enum)]
+    mode: Option<Mode>,
+    /// The project, for a folder that is only observed so far.
+    #[arg(long, value_name = "NAME")]
+    project: Option<String>,
+    /// Which text to use for files of an observed folder that differ from the cluster's.
+    #[arg(long, value_enum)]
+    take: Option<TakeArg>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
+enum Mode {
+    /// Only report what would happen: nothing is sent or written.
+    Observe,
+    /// Edits in the folder go to the cluster; nothing is written into it.
+    Mirror,
+    /// The edits of others are written into the folder too.
+    Both,
+}
+
+impl Mode {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Observe => "observe",
+            Self::Mirror => "mirror",
+            Self::Both => "both",
+        }
+    }
+}
+
+/// How a folder stands, and what its next step would do.
+struct Standing {
+    mode: Mode,
+    project: String,
+    keeper: Option<Keeper>,
+    files: Vec<Value>,
+    /// Why the next step isn't safe.
+    obstacle: Option<String>,
+    /// Texts that it would replace.
+    replaced: usize,
+}
+
+pub(super) async fn run(context: &Context, client: &Client, args: ModeArgs) -> Result<Report, Failure> {
+    let path = absolute(&args.path).await?;
+    let now = standing(context, client, &path, &args).await?;
+    let to = args.mode.unwrap_or(now.mode);
+    if to == now.mode || (to > now.mode && now.obstacle.is_some()) {
+        return Ok(report(context, now));
+    }
+    if now.replaced > 0 {
+        context.confirm(&format!("Texts that this step replaces by others: {}. Go on?", now.replaced))?;
+    }
+    let before = point(context, client, to).await?;
+    let mut failure = None;
+    match (&now.keeper, to) {
+        (None, _) => {
+            let write = (to == Mode::Mirror).then_some(WriteArg::Off);
+            let args = AddArgs {
+                path: args.path,
+                project: now.project,
+                take: args.take,
+                write,
+                dialect: None,
+                dry_run: false,
+            };
+            failure = add(context, client, args).await?.failure;
+        }
+        (Some(keeper), Mode::Observe) => {
+            let request = v1::CheckoutRemoveRequest { path: path.clone() };
+            keeper.ask(context, client, |mut admin| async move { admin.checkout_remove(request).await }).await?;
+        }
+        (Some(keeper), Mode::Mirror | Mode::Both) => {
+            let policy = Some(if to == Mode::Mirror { v1::WritePolicy::Off } else { v1::WritePolicy::Clean }.into());
+            let request = v1::CheckoutAddRequest {
+                path: path.clone(),
+                project: now.project,
+                policy,
+                only_policy: true,
+                ..Default::default()
+            };
+            bind(context, client, keeper, &request).await?;
+        }
+    }
+    let item = json!({ "path": path, "was": now.mode.name(), "mode": to.name(), "undo_point": before });
+    Ok(Report { output: Output::One { item, revision: None }, failure })
+}
+
+async fn standing(context: &Context, client: &Client, path: &str, args: &ModeArgs) -> Result<Standing, Failure> {
+    let (answers, unanswered) = all_nodes(context, client).await?;
+    for (keeper, answer) in answers {
+        for item in answer.checkouts {
+            if let Some(checkout) = item.checkout.filter(|checkout| checkout.path == path) {
+                return Ok(of_checkout(keeper, checkout, &item.files));
+            }
+        }
+    }
+    if let Some(failure) = unanswered {
+        // Whoever doesn't answer may have the folder.
+        return Err(failure);
+    }
+    let project = args.project.clone().ok_or_else(|| {
+        Failure::new(Code::Usage, format!("{path} isn't a checkout yet: name its project with --project"))
+    })?;
+    let files = effects(context, client, &args.path, &project, args.take.map(Into::into)).await?;
+    let (waiting, replaced) = risks(&files);
+    let obstacle = (waiting > 0).then(|| {
+        format!(
+            "files differ from the cluster's ({waiting}). Say which text to use, with --take merge, local or cluster"
+        )
+    });
+    Ok(Standing { mode: Mode::Observe, project, keeper: None, files, obstacle, replaced })
+}
+
+fn of_checkout(keeper: Keeper, checkout: v1::Checkout, files: &[v1::CheckoutFile]) -> Standing {
+    let mode = if checkout.policy() == v1::WritePolicy::Off { Mode::Mirror } else { Mode::Both };
+    let held =
+        files.iter().filter(|file| matches!(file.state(), v1::FileState::Conflict | v1::FileState::Paused)).count();
+    let held = (held > 0).then(|| format!("files wait for a decision ({held}); the list says for which"));
+    let what = |file: &v1::CheckoutFile| match file.state() {
+        v1::FileState::Synced => "the same in the cluster".to_owned(),
+        v1::FileState::Unsynced => format!("brought up to date in mode both; now {}", file.reason),
+        v1::FileState::Unspecified | v1::FileState::Parked | v1::FileState::Paused | v1::FileState::Conflict => {
+            file.reason.clone()
+        }
+    };
+    let files = files.iter().map(|file| json!({ "path": file.path, "what": what(file) })).collect();
+    let obstacle = checkout.paused.or(checkout.offline).or(held).filter(|_| mode == Mode::Mirror);
+    Standing { mode, project: checkout.project, keeper: Some(keeper), files, obstacle, replaced: 0 }
+}
+
+fn report(context: &Context, now: Standing) -> Report {
+    let mode = now.mode.name();
+    let failure = now.obstacle.map(|why| {
+        Failure::new(Code::Precondition, format!("the mode stays {mode}, and the next step isn't safe yet: {why}"))
+    });
+    if failure.is_none() {
+        context.remark(&match (now.mode, now.replaced) {
+            (Mode::Observe, 0) => "the mode is observe. The step to mirror is safe: it replaces no text".to_owned(),
+            (Mode::Observe, replaced) => {
+                format!("the mode is observe. Texts that the next steps replace by others: {replaced}")
+            }
+            (Mode::Mirror, _) => {
+                "the mode is mirror. The step to both is safe: the edits of others are merged into the files".to_owned()
+            }
+            (Mode::Both, _) => "the mode is both: there is no further step".to_owned(),
+        });
+    }
+    Report { output: Output::List { columns: &["path", "what"], items: now.files, revision: None }, failure }
+}
+
+/// What `zyflow rollback` takes to go back to before the step: a new point, or the bare revision for somebody who may not make points.
+async fn point(context: &Context, client: &Client, to: Mode) -> Result<String, Failure> {
+    let at = client.revision(context.read_now()).await?;
+    let name = format!("before-{}-{at}", to.name());
+    let body = Body::CreatePoint {
+        name: name.clone(),
+        at: Some(at),
+        note: "a checkout changed its mode".to_owned(),
+        is_automatic: false,
+    };
+    match context.propose(client, body, &format!("rollback point {name}")).await {
+        Ok(_) => Ok(name),
+        Err(failure) if failure.code == Code::Denied => Ok(at.to_string()),
+        Err(failure) => Err(failure),
+    }
+}

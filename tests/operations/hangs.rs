@@ -1,0 +1,118 @@
+//! Parts of one node that hang, all at once: a checkout on a frozen disk, one on a mount whose server has stopped, a query without end, a watcher
+//! that reads nothing, and a webhook that never answers. It needs root, loop devices and ntfs-3g.
+
+use std::net::TcpListener;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use anyhow::ensure;
+use rustix::process::{Pid, Signal, kill_process};
+use zyflow_jepsen::disk::LoopDisk;
+use zyflow_tests::{Harness, binary, plans, until};
+
+const DISK_BYTES: u64 = 32 << 20;
+
+const ENDLESS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n";
+
+pub struct Hangs {
+    /// The node that has them, which leads.
+    pub node: u64,
+    /// The checkout on the disk, and that on the mount.
+    pub folders: [PathBuf; 2],
+    disk: LoopDisk,
+    server: Child,
+    mount: PathBuf,
+    callers: Vec<Child>,
+    _webhook: TcpListener,
+}
+
+impl Hangs {
+    /// Sets all up, while nothing hangs yet; `None` = this machine can't, and it was said why.
+    pub async fn prepare(harness: &mut Harness) -> anyhow::Result<Option<Self>> {
+        let [image, mount] = ["ntfs.img", "mount"].map(|name| harness.folder().join(name));
+        std::fs::File::create(&image)?.set_len(DISK_BYTES)?;
+        let disk = run("mkntfs", "-FQq", &image).and_then(|()| {
+            LoopDisk::create(harness.folder().join("ext4.img"), harness.folder().join("disk"), DISK_BYTES)
+        });
+        let Ok(disk) =
+            disk.inspect_err(|error| eprintln!("left out, as disks that hang can't be made here: {error:#}"))
+        else {
+            return Ok(None);
+        };
+        let webhook = TcpListener::bind("127.0.0.1:0")?;
+        let address = webhook.local_addr()?;
+        harness
+            .configure(|config| {
+                format!("{config}\n[notify]\nwebhook = \"http://{address}/\"\nevents = [\"mention\"]\n")
+            })
+            .await?;
+        let node = harness.cluster.wait_for_leader().await?;
+        std::fs::create_dir(&mount)?;
+        let below = mount.metadata()?.dev();
+        let server = Command::new("ntfs-3g")
+            .args(["-o", "no_detach"])
+            .args([&image, &mount])
+            .stdout(Stdio::null())
+            .stderr(Stdio::null())
+            .spawn()?;
+        let folders = [disk.mount_point().join("plans"), mount.join("plans")];
+        let hangs = Self { node, folders, disk, server, mount, callers: Vec::new(), _webhook: webhook };
+        until("the mount", || hangs.mount.metadata().is_ok_and(|found| found.dev() != below)).await?;
+        for folder in &hangs.folders {
+            std::fs::create_dir(folder)?;
+            harness.json(&[
+                "--node",
+                &node.to_string(),
+                "checkout",
+                "add",
+                &folder.to_string_lossy(),
+                "--project",
+                "demo",
+            ])?;
+        }
+        plans::settled(harness).await?;
+        Ok(Some(hangs))
+    }
+
+    pub fn begin(&mut self, harness: &Harness) -> anyhow::Result<()> {
+        run("fsfreeze", "--freeze", self.disk.mount_point())?;
+        kill_process(Pid::from_child(&self.server), Signal::STOP)?;
+        for args in [&["--timeout", "1m", "sql", ENDLESS], &["log", "--follow", "-o", "jsonl"]] {
+            let mut caller = Command::new(binary("zyflow")?);
+            caller.env("ZYFLOW_PROFILE", harness.cluster.layout().profile_of(self.node)).args(args);
+            self.callers.push(caller.stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?);
+        }
+        // Something for the webhook, and more for the watcher than its pipe holds.
+        for _ in 0..2 {
+            harness.json(&["task", "comment", "add-login#1.1", &"@ann ".repeat(12_000)])?;
+        }
+        Ok(())
+    }
+
+    /// What has ended already is left as it is.
+    pub fn end(&mut self) {
+        drop(run("fsfreeze", "--unfreeze", self.disk.mount_point()));
+        let _ = kill_process(Pid::from_child(&self.server), Signal::CONT);
+        for mut caller in self.callers.drain(..) {
+            drop(caller.kill().and_then(|()| caller.wait()));
+        }
+    }
+}
+
+impl Drop for Hangs {
+    fn drop(&mut self) {
+        self.end();
+        // Lazily: after a failure the nodes still use both.
+        for mount in [&self.mount, self.disk.mount_point()] {
+            drop(run("umount", "--lazy", mount));
+        }
+        drop(self.server.kill().and_then(|()| self.server.wait()));
+    }
+}
+
+fn run(program: &str, option: &str, path: &Path) -> anyhow::Result<()> {
+    let output = Command::new(program).arg(option).arg(path).output()?;
+    ensure!(output.status.success(), "{program}: {}", String::from_utf8_lossy(&output.stderr));
+    Ok(())
+}

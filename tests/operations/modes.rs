@@ -1,0 +1,45 @@
+//! A folder goes from observe over mirror to both, and back.
+
+use anyhow::Context;
+use zyflow_tests::{check, text, until};
+
+use super::{LOGIN, start, until_has};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn each_step_is_reported_first_and_can_be_undone() -> anyhow::Result<()> {
+    let harness = start(1).await?;
+    let folder = harness.folder().join("mine");
+    let (mine, theirs) = (folder.join(LOGIN), harness.file(1, LOGIN));
+    let (at_first, own) = (text(&theirs), text(&theirs) + "- [ ] 3.3 Feed the quokka\n");
+    std::fs::create_dir_all(mine.parent().context("a folder")?)?;
+    std::fs::write(&mine, &own)?;
+    let path = folder.to_string_lossy();
+    let mode = |more: &[&str]| harness.zyflow(&[&["checkout", "mode", &path, "--project", "demo"], more].concat());
+    let is_behind = || {
+        mode(&[]).is_ok_and(|said| {
+            said.code == 0 && said.out.lines().any(|line| line.contains(LOGIN) && line.contains("`off`"))
+        })
+    };
+
+    check(&mode(&["mirror"])?, 1, &["stays observe", "isn't safe", "--take", LOGIN]);
+    check(&mode(&["mirror", "--take", "local"])?, 2, &["replaces", "--yes"]);
+    check(&mode(&["observe", "--take", "merge"])?, 0, &["is safe", "merged"]);
+    assert!(!harness.zyflow(&["checkout", "list"])?.out.contains(&*path));
+    let step = harness.json(&["checkout", "mode", &path, "mirror", "--project", "demo", "--take", "merge"])?;
+    until_has(&theirs, "quokka").await?;
+    harness.json(&["task", "set", "add-login#1.1", "--status", "done"])?;
+    until("the mirror is behind", is_behind).await?;
+    assert_eq!(text(&mine), own);
+
+    check(&mode(&["both"])?, 0, &["before-both-"]);
+    until_has(&mine, "[x] 1.1").await?;
+    check(&mode(&["mirror"])?, 0, &["before-mirror-"]);
+    until("the mirror runs", || mode(&[]).is_ok_and(|said| said.code == 0)).await?;
+    harness.json(&["task", "set", "add-login#1.2", "--status", "done"])?;
+    until("the mirror is behind again", is_behind).await?;
+    check(&mode(&["observe"])?, 0, &[]);
+    harness.json(&["rollback", step["undo_point"].as_str().context("a point")?])?;
+    until("the cluster is as it was", || text(&theirs) == at_first).await?;
+    assert_eq!(text(&mine), own.replace("[ ] 1.1", "[x] 1.1"));
+    Ok(harness.cluster.stop().await?)
+}
