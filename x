@@ -104,6 +104,16 @@ measure() {
   exec "$CARGO_TARGET_DIR/release/examples/$1" "${@:2}"
 }
 
+# The etcd in PATH, or else the newest one, built from its Go module.
+find_etcd() {
+  PATH="$PATH:$cache/etcd"
+  command -v etcd >/dev/null && return
+  command -v go >/dev/null || die "etcd is missing: install it, or install Go, with which it is built"
+  say "building etcd (once)"
+  mkdir -p "$cache/etcd"
+  (cd "$cache/etcd" && echo 'module peer' >go.mod && go get go.etcd.io/etcd/server/v3@latest && go build -o etcd go.etcd.io/etcd/server/v3)
+}
+
 cmd_setup() { say "ready: C++ compilers, libclang, ccache and mold are there"; }
 cmd_demo() { binaries dev "three nodes and five checkouts start, and you see what to try"; exec "$CARGO_TARGET_DIR/debug/zyflow" demo "$@"; }
 cmd_install() {
@@ -161,6 +171,7 @@ cmd_bench() {
     --agents | --join | --rights | --files | --delays | --hangs | --overhead) measure "${1#--}" "${@:2}" ;;
     # With an example, so that the libraries are those of the other measurements and need no second build.
     --console) binaries release "the measurements" -p zyflow-tests --example overhead; in_browser release "$console/tests/bench.js" "${@:2}"; return ;;
+    --vs) find_etcd; measure versus "${@:2}" ;;
     --distance | --flapping) exec cargo run --release --quiet -p zyflow-raft --example "${1#--}" -- "${@:2}" ;;
   esac
   binaries release "the measurements"
@@ -235,6 +246,7 @@ cmd_help() {
 ./x console         only the tests of the web console, in Chromium, with screenshots
 ./x verify          the whole gate: format, clippy, tests, docs, cargo deny, tidy
 ./x bench           durable writes per second at 1, 64 and 256 clients (release build), then saves among 20 checkouts of 50 files
+./x bench --vs etcd [S]  writes and reads beside etcd (the one in PATH, or built with Go), in turn, S seconds each (60)
 ./x bench --reads   queries and lists of now and of the past, as ratios (release build)
 ./x bench --join [N [NODES]]  seconds, memory and disk that joining N tasks costs (1,000,000 on 3 nodes), by the log and by a snapshot
 ./x bench --agents [N [P [E [S]]]]  what N workstations cost that follow P projects, and how long E edits a second take, S seconds long

@@ -1,0 +1,66 @@
+//! `./x bench --vs etcd [SECONDS]`: durable writes and linearizable reads of three nodes, ours and etcd's in turn.
+//!
+//! Only ours have TLS and seal what they store. etcd gets the number of connections with which a short trial finds it fastest.
+
+#[path = "versus/etcd.rs"]
+mod etcd;
+
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use zyflow_tests::Harness;
+
+const TRIAL: Duration = Duration::from_secs(1);
+
+struct Figures {
+    rate: f64,
+    p50_ms: f64,
+    p99_ms: f64,
+}
+
+#[tokio::main(flavor = "current_thread")]
+async fn main() -> anyhow::Result<()> {
+    let mut args = std::env::args().skip(1);
+    ensure!(args.next().as_deref() == Some("etcd"), "write `./x bench --vs etcd [SECONDS]`: there is no other peer");
+    let seconds = args.next().unwrap_or_else(|| "60".to_owned());
+    let length = Duration::from_secs(seconds.parse().context("SECONDS must be a number")?);
+    let harness = Harness::start(3).await?;
+    let etcd = etcd::Etcd::start(harness.folder()).await?;
+    println!("ZyFlow / etcd {}, {seconds} s each", etcd.version);
+    for (what, is_read) in [("writes", false), ("linearizable reads", true)] {
+        for clients in [1, 64, 256] {
+            let mut best = (0.0, 1);
+            for connections in [1, 4, 16].into_iter().filter(|connections| *connections < clients) {
+                let rate = etcd.load(clients, connections, is_read, TRIAL).await?.rate;
+                if rate > best.0 {
+                    best = (rate, connections);
+                }
+            }
+            let theirs = etcd.load(clients, best.1, is_read, length).await?;
+            let ours = bench(&harness, clients, is_read, &seconds)?;
+            println!(
+                "{what}, {clients} at once: {:.0} / {:.0} a second, {:.2} times as many; p50 {:.1} / {:.1} ms, p99 {:.1} / {:.1} ms",
+                ours.rate,
+                theirs.rate,
+                ours.rate / theirs.rate,
+                ours.p50_ms,
+                theirs.p50_ms,
+                ours.p99_ms,
+                theirs.p99_ms
+            );
+        }
+    }
+    Ok(harness.cluster.stop().await?)
+}
+
+fn bench(harness: &Harness, clients: usize, is_read: bool, seconds: &str) -> anyhow::Result<Figures> {
+    let read: &[&str] = if is_read { &["--read", "linearizable"] } else { &[] };
+    let said = harness.json(&[&["bench", "--seconds", seconds, "--clients", &clients.to_string()], read].concat())?;
+    ensure!(said["errors"] == 0, "{said}");
+    let figure = |name: &str| said[name].as_f64().context("a figure");
+    Ok(Figures {
+        rate: figure("ops_per_second")?,
+        p50_ms: figure("p50_us")? / 1_000.0,
+        p99_ms: figure("p99_us")? / 1_000.0,
+    })
+}
