@@ -119,6 +119,10 @@ pub async fn add(
     });
     let root = found.await??;
     if wishes.only_policy {
+        // The caller's rights were checked for the checkout that is bound under `path`, and a link may lead to another.
+        if root != path {
+            return Err(CheckoutsError::NotBound(path.into()));
+        }
         return checkouts.set_policy(&root, wishes.policy).await.map(|()| root);
     }
     let known = (home.setup.connect)(None).project(project).map_err(|error| engine(error_chain(&error)))?;

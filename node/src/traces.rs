@@ -59,10 +59,10 @@ pub(crate) fn start(
     tables: &Tables,
     sender: &Handle,
 ) -> Result<Option<Breaker>, ExporterBuildError> {
-    let Some(traces) = &config.traces else { return Ok(None) };
+    let Some(wanted) = &config.traces else { return Ok(None) };
     let breaker = Breaker::new("collector");
-    let queue = Queue::start(&traces.endpoint, &config.node, breaker.clone(), sender)?;
-    let tracer = TRACER.get_or_init(|| Tracer { lineage, node: config.node.id, one_in: traces.one_in, queue });
+    let queue = Queue::start(&wanted.endpoint, &config.node, breaker.clone(), sender)?;
+    let tracer = TRACER.get_or_init(|| Tracer { lineage, node: config.node.id, one_in: wanted.one_in, queue });
     // On the thread that applies: to wake another one for each entry costs more than a span.
     tokio::spawn(tracer.follow(tables.subscribe(), consensus.clone()));
     Ok(Some(breaker))
@@ -99,12 +99,12 @@ impl Proposal {
         Self { begun: tracer.map(|tracer| (tracer, SystemTime::now())), kind: kind(body), parent }
     }
 
-    /// It is recorded if its revision is sampled, if its caller records, or if it failed (`None`).
+    /// It is recorded if its revision is sampled, if its caller records, or if it wasn't accepted. `None` = it has no outcome.
     pub(crate) fn end(self, outcome: Option<&Outcome>) {
         let Some((tracer, begun)) = self.begun else { return };
         let revision = outcome.and_then(accepted_at);
         let shared = revision.and_then(|revision| tracer.trace_of(revision));
-        if shared.is_none() && self.parent.0.is_none() && outcome.is_some() {
+        if shared.is_none() && self.parent.0.is_none() && revision.is_some() {
             return;
         }
         let ids = RandomIdGenerator::default();

@@ -78,6 +78,8 @@ async fn tasks_are_read_and_changed_and_the_files_and_the_socket_follow() -> any
     script
         .sees(&[
             (&format!("PATCH /flow/tasks/{id} {edit}"), "/task/assignee", Value::Null),
+            (&format!("GET /tasks/{id}"), "/task/taskOrder", json!(2)),
+            (&format!(r#"PATCH /tasks/{id} {{"order": 1}}"#), "/task/taskOrder", json!(1)),
             ("GET /tasks/search?q=QUOKKA", "/tasks/0/id", id.clone()),
             ("GET /tasks?kanban=true", "/tasksByStatus/review/0/tags", json!(["farm"])),
             ("GET /tasks/search?q=half+made", "/tasks", json!([])),

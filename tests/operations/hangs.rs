@@ -3,6 +3,7 @@
 
 use std::net::TcpListener;
 use std::os::unix::fs::MetadataExt;
+use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
@@ -15,6 +16,10 @@ const DISK_BYTES: u64 = 32 << 20;
 
 const ENDLESS: &str = "WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n) SELECT count(*) FROM n";
 
+/// Undoes everything once its input ends, which it does however this process ends. Lazily, as the nodes may still use both mounts.
+const CLEANER: &str =
+    r#"read -r _; fsfreeze --unfreeze "$1"; kill -CONT "$3"; umount --lazy "$1" "$2"; kill -KILL "$3""#;
+
 pub struct Hangs {
     /// The node that has them, which leads.
     pub node: u64,
@@ -22,6 +27,7 @@ pub struct Hangs {
     pub folders: [PathBuf; 2],
     disk: LoopDisk,
     server: Child,
+    cleaner: Child,
     mount: PathBuf,
     callers: Vec<Child>,
     _webhook: TcpListener,
@@ -32,9 +38,10 @@ impl Hangs {
     pub async fn prepare(harness: &mut Harness) -> anyhow::Result<Option<Self>> {
         let [image, mount] = ["ntfs.img", "mount"].map(|name| harness.folder().join(name));
         std::fs::File::create(&image)?.set_len(DISK_BYTES)?;
-        let disk = run("mkntfs", "-FQq", &image).and_then(|()| {
-            LoopDisk::create(harness.folder().join("ext4.img"), harness.folder().join("disk"), DISK_BYTES)
-        });
+        let disk =
+            run("test", "-w", Path::new("/dev/fuse")).and_then(|()| run("mkntfs", "-FQq", &image)).and_then(|()| {
+                LoopDisk::create(harness.folder().join("ext4.img"), harness.folder().join("disk"), DISK_BYTES)
+            });
         let Ok(disk) =
             disk.inspect_err(|error| eprintln!("left out, as disks that hang can't be made here: {error:#}"))
         else {
@@ -56,8 +63,12 @@ impl Hangs {
             .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()?;
+        let mut cleaner = Command::new("sh");
+        cleaner.args(["-c", CLEANER, "sh"]).args([disk.mount_point(), &mount]).arg(server.id().to_string());
+        let cleaner =
+            cleaner.process_group(0).stdin(Stdio::piped()).stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
         let folders = [disk.mount_point().join("plans"), mount.join("plans")];
-        let hangs = Self { node, folders, disk, server, mount, callers: Vec::new(), _webhook: webhook };
+        let hangs = Self { node, folders, disk, server, cleaner, mount, callers: Vec::new(), _webhook: webhook };
         until("the mount", || hangs.mount.metadata().is_ok_and(|found| found.dev() != below)).await?;
         for folder in &hangs.folders {
             std::fs::create_dir(folder)?;
@@ -103,11 +114,8 @@ impl Hangs {
 impl Drop for Hangs {
     fn drop(&mut self) {
         self.end();
-        // Lazily: after a failure the nodes still use both.
-        for mount in [&self.mount, self.disk.mount_point()] {
-            drop(run("umount", "--lazy", mount));
-        }
-        drop(self.server.kill().and_then(|()| self.server.wait()));
+        drop(self.cleaner.wait());
+        drop(self.server.wait());
     }
 }
 

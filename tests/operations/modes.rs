@@ -37,9 +37,26 @@ async fn each_step_is_reported_first_and_can_be_undone() -> anyhow::Result<()> {
     until("the mirror runs", || mode(&[]).is_ok_and(|said| said.code == 0)).await?;
     harness.json(&["task", "set", "add-login#1.2", "--status", "done"])?;
     until("the mirror is behind again", is_behind).await?;
-    check(&mode(&["observe"])?, 0, &[]);
+    check(&mode(&["observe"])?, 2, &["Stop syncing"]);
+    check(&mode(&["observe", "--yes"])?, 0, &[]);
     harness.json(&["rollback", step["undo_point"].as_str().context("a point")?])?;
     until("the cluster is as it was", || text(&theirs) == at_first).await?;
     assert_eq!(text(&mine), own.replace("[ ] 1.1", "[x] 1.1"));
+    Ok(harness.cluster.stop().await?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_text_that_was_given_up_is_not_sent_where_it_cannot_be_replaced() -> anyhow::Result<()> {
+    let harness = start(1).await?;
+    let folder = harness.folder().join("mine");
+    std::fs::create_dir_all(folder.join("openspec/changes/new"))?;
+    std::fs::write(folder.join("tasks.md"), "- [ ] Feed the quokka\n")?;
+    let path = folder.to_string_lossy();
+    harness.json(&["checkout", "add", &path, "--project", "demo", "--take", "cluster", "--write", "off"])?;
+    until("a second look", || harness.json(&["checkout", "rescan", &path]).is_ok()).await?;
+    // What that look has sent arrives before this does.
+    std::fs::write(folder.join("openspec/changes/new/tasks.md"), "- [ ] 1.1 Buy hay\n")?;
+    until("a later file", || harness.json(&["task", "show", "new#1.1"]).is_ok()).await?;
+    assert_eq!(harness.json(&["task", "search", "quokka"])?["items"], serde_json::json!([]));
     Ok(harness.cluster.stop().await?)
 }

@@ -119,7 +119,7 @@ async fn services_that_keep_failing_are_told_and_left_alone_until_their_breakers
         })
         .await?;
     }
-    check(&harness.zyflow(&["status"])?, 0, &["its webhook keeps failing", "its collector keeps failing"]);
+    check(&harness.zyflow(&["status"])?, 0, &["its webhook have failed", "its collector have failed"]);
     let metrics = reqwest::get(format!("http://{}/metrics", http(&harness)?)).await?.text().await?;
     for line in
         [r#"zyflow_breaker_state{service="webhook",state="closed"} 0"#, r#"zyflow_spans_total{result="dropped"}"#]

@@ -360,6 +360,11 @@ impl Writer<'_> {
         }
         let keep = self.keep.folder().map_err(failed("make the folder for replaced files"))?;
         let temporary = temporary(&keep, path, bytes, Some((&folder, &metadata, name)))?;
+        // That has waited for the disk, perhaps for long.
+        if folder.metadata(name).is_ok_and(|now| now.is_none_or(|now| Stamp::from(&now) != scanned.stamp)) {
+            discard(&keep, &temporary, bytes);
+            return Ok(Written::Changed);
+        }
         (self.before_swap)(path);
         let swapped = match self.way {
             Way::Exchange => self.exchange(path, (&keep, &folder), &temporary, scanned, bytes),

@@ -2,7 +2,10 @@
 //!
 //! Such a look can't be ended. So each has a thread of its own, which no runtime waits for, and only so many may hang at once.
 
-use std::path::Path;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::thread::JoinHandle;
 use std::time::Duration;
 
 use tokio::sync::{Semaphore, oneshot};
@@ -18,6 +21,9 @@ const LOOKS_MAX: usize = 256;
 
 static LOOKS: Semaphore = Semaphore::const_new(LOOKS_MAX);
 
+/// Looks that were given up. Whoever asks again for the same path, or one below it, gets no further thread.
+static HUNG: Mutex<BTreeMap<PathBuf, JoinHandle<()>>> = Mutex::new(BTreeMap::new());
+
 /// What `look` finds at `path`.
 ///
 /// # Errors
@@ -26,6 +32,10 @@ pub async fn ask_disk<T: Send + 'static>(
     path: &Path,
     look: impl FnOnce(&Path) -> T + Send + 'static,
 ) -> Result<T, CheckoutsError> {
+    if hung().keys().any(|hung| path.starts_with(hung)) {
+        return Err(CheckoutsError::Hung(path.into()));
+    }
+    let mut thread = None;
     let looking = async {
         let (turn, path, (answer, answered)) = (LOOKS.acquire().await.ok()?, path.to_owned(), oneshot::channel());
         let run = move || {
@@ -33,8 +43,18 @@ pub async fn ask_disk<T: Send + 'static>(
             drop(answer.send(look(&path)));
             drop(turn);
         };
-        std::thread::Builder::new().name("path".to_owned()).spawn(run).ok()?;
+        thread = std::thread::Builder::new().name("path".to_owned()).spawn(run).ok();
         answered.await.ok()
     };
-    timeout(ANSWER_WITHIN, looking).await.ok().flatten().ok_or_else(|| CheckoutsError::Hung(path.into()))
+    let found = timeout(ANSWER_WITHIN, looking).await.ok().flatten();
+    found.ok_or_else(|| {
+        hung().extend(thread.map(|thread| (path.to_owned(), thread)));
+        CheckoutsError::Hung(path.into())
+    })
+}
+
+fn hung() -> MutexGuard<'static, BTreeMap<PathBuf, JoinHandle<()>>> {
+    let mut hung = HUNG.lock().unwrap_or_else(PoisonError::into_inner);
+    hung.retain(|_, thread| !thread.is_finished());
+    hung
 }

@@ -343,13 +343,15 @@ async fn stop(all: Vec<Running>) {
         running.stop.cancel();
     }
     let end = Instant::now() + STOP_WITHIN;
-    for Running { binding, task, .. } in all {
+    for Running { binding, task, handle, .. } in all {
         let checkout = binding.root.display();
         match timeout_at(end, task).await {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::error!(%checkout, %error, "a checkout's task failed"),
             Err(_elapsed) => {
-                tracing::warn!(%checkout, "a checkout is still busy with its disk, and stops when that answers")
+                // It begins no further write then.
+                handle.pause();
+                tracing::warn!(%checkout, "a checkout is still busy with its disk, and stops when that answers");
             }
         }
     }

@@ -32,7 +32,7 @@ pub(super) async fn status(context: &Context) -> Result<Report, Failure> {
     for status in statuses.iter().flatten() {
         for v1::Breaker { service, state } in status.breakers.iter().filter(|breaker| breaker.state != "closed") {
             context.remark(&format!(
-                "node {}: its {service} keeps failing, so the breaker is {state}. The node's log says why; `zyflow cluster reset-breakers` tries again at once",
+                "node {}: the last calls of its {service} have failed, so the breaker is {state}. The node's log says why; `zyflow cluster reset-breakers` closes it",
                 status.node_id
             ));
         }

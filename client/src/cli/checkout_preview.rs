@@ -9,6 +9,7 @@ use zyflow_checkout::globs::Globs;
 use zyflow_checkout::plan::{Input, Origin, Side, Step, plan};
 use zyflow_checkout::scan::{Found, look, walk};
 use zyflow_checkout::{KnownText, Take};
+use zyflow_checkouts::ask_disk;
 use zyflow_machine::command::Body;
 use zyflow_machine::id::RecordId;
 use zyflow_spec::Strategies;
@@ -49,7 +50,10 @@ pub(super) async fn effects(
 ) -> Result<Vec<Value>, Failure> {
     let project = resolve::project(client, context.read(), project).await?.value;
     let failed = |error| Failure::new(Code::File, format!("{} can't be read: {error}", path.display()));
-    let root = Root::open(path).map_err(failed)?;
+    let root = ask_disk(path, Root::open)
+        .await
+        .map_err(|error| Failure::new(Code::File, error.to_string()))?
+        .map_err(failed)?;
     let walk = walk(&root, &Globs::new(&project.record.files), &[String::new()]).map_err(failed)?;
     let changes = client.changes(context.read(), project.id).await?.value;
     let mut there: BTreeMap<String, RecordId> =

@@ -531,9 +531,11 @@ impl Admin for AdminService {
         }
         let request = request.into_inner();
         let wishes = Wishes::try_from(&request)?;
-        // What the caller just made must be known here: its project above all.
-        let barrier = self.consensus.read_barrier(Consistency::Linearizable, deadline(None)).await;
-        barrier.map_err(|error| read_error(&error))?;
+        if !wishes.only_policy {
+            // What the caller just made must be known here: its project above all.
+            let barrier = self.consensus.read_barrier(Consistency::Linearizable, deadline(None)).await;
+            barrier.map_err(|error| read_error(&error))?;
+        }
         let looked = self.require_in(&asker, &request.project, Role::Reader, "sync its files with a folder").await?;
         let reach = if looked.allowed.cluster == Some(Role::Admin) { Reach::Anywhere } else { Reach::BelowRoots };
         let path = Path::new(&request.path);

@@ -79,7 +79,7 @@ pub(crate) fn router() -> Router<Web> {
         .route("/api/tasks/archived", get(tasks::archived))
         .route(
             "/api/tasks/reorder",
-            gone("the order of tasks is that of their file: set `order` with PATCH /api/tasks/ID"),
+            gone("the order of tasks is that of their file: set `order` alone with PATCH /api/tasks/ID"),
         )
         .route("/api/tasks/{id}", one())
         .route("/api/tasks/{id}/archive", post(edits::archive))

@@ -92,10 +92,10 @@ pub(crate) async fn check(
     }
     // Read here, so that a slow sender holds no place among those that are worked on.
     let Ok(Ok(body)) = timeout(BODY_WITHIN, to_bytes(body, BODY_BYTES_MAX)).await else {
-        let (size, time) = (BODY_BYTES_MAX >> 20, BODY_WITHIN.as_secs());
+        let (mebibytes, time) = (BODY_BYTES_MAX >> 20, BODY_WITHIN.as_secs());
         return Err(Refusal::new(
             Code::Limit,
-            format!("a request may have {size} MiB and take {time} s to arrive: send less"),
+            format!("a request may have {mebibytes} MiB and take {time} s to arrive: send less"),
         ));
     };
     let mut response = next.run(Request::from_parts(parts, Body::from(body))).await;

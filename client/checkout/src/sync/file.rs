@@ -568,6 +568,12 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     pub(super) fn follow(&mut self, path: &FilePath, step: Step, scanned: Option<Scanned>, now: Instant) {
         let applied = *self.news.applied.borrow();
         let Some(file) = self.files.get_mut(path) else { return };
+        let is_given_up =
+            !self.binding.is_bound && self.done_wishes.take == Some(Take::Cluster) && file.record.base().is_none();
+        if is_given_up && scanned.is_some() && matches!(step, Step::Write { .. } | Step::Remove) {
+            // Where it can't be replaced now, the next try must not take it for a new file, and merge it.
+            self.binding.asked.insert(path.as_str().to_owned());
+        }
         match step {
             Step::Settled => self.settled(path),
             Step::Learn { change, text } => {

@@ -74,10 +74,24 @@ pub(super) async fn run(context: &Context, client: &Client, args: ModeArgs) -> R
     if to == now.mode || (to > now.mode && now.obstacle.is_some()) {
         return Ok(report(context, now));
     }
+    if to == Mode::Mirror && matches!(args.take, Some(TakeArg::Cluster)) {
+        return Err(Failure::new(
+            Code::Usage,
+            "a mirror writes no file, so it can't take the cluster's text: use --take merge, or go to both",
+        ));
+    }
     if now.replaced > 0 {
         context.confirm(&format!("Texts that this step replaces by others: {}. Go on?", now.replaced))?;
     }
-    let before = point(context, client, to).await?;
+    if to == Mode::Observe {
+        context.confirm(&format!("Stop syncing {path}? Its files stay."))?;
+    }
+    let before = match point(context, client, to).await {
+        Ok(point) => Some(point),
+        // A step back changes nothing in the cluster, and has to work without it.
+        Err(_) if to < now.mode => None,
+        Err(failure) => return Err(failure),
+    };
     let mut failure = None;
     match (&now.keeper, to) {
         (None, _) => {
@@ -114,12 +128,29 @@ pub(super) async fn run(context: &Context, client: &Client, args: ModeArgs) -> R
 
 async fn standing(context: &Context, client: &Client, path: &str, args: &ModeArgs) -> Result<Standing, Failure> {
     let (answers, unanswered) = all_nodes(context, client).await?;
+    let mut bound = Vec::new();
     for (keeper, answer) in answers {
         for item in answer.checkouts {
             if let Some(checkout) = item.checkout.filter(|checkout| checkout.path == path) {
-                return Ok(of_checkout(keeper, checkout, &item.files));
+                bound.push(of_checkout(keeper.clone(), checkout, &item.files));
             }
         }
+    }
+    // This machine's agent is asked first, and its folder is the one that is meant.
+    if bound.len() > 1 && !matches!(bound[0].keeper, Some(Keeper::Agent(_))) {
+        return Err(Failure::new(
+            Code::Ambiguous,
+            format!("several nodes have a checkout at {path}: choose one with --node"),
+        ));
+    }
+    if let Some(found) = bound.into_iter().next() {
+        if args.project.as_ref().is_some_and(|project| *project != found.project) {
+            return Err(Failure::new(
+                Code::Exists,
+                format!("{path} is a checkout of project {}: leave out --project", found.project),
+            ));
+        }
+        return Ok(found);
     }
     if let Some(failure) = unanswered {
         // Whoever doesn't answer may have the folder.
@@ -183,7 +214,7 @@ async fn point(context: &Context, client: &Client, to: Mode) -> Result<String, F
         name: name.clone(),
         at: Some(at),
         note: "a checkout changed its mode".to_owned(),
-        is_automatic: false,
+        is_automatic: true,
     };
     match context.propose(client, body, &format!("rollback point {name}")).await {
         Ok(_) => Ok(name),

@@ -12,7 +12,7 @@ use super::{Answer, Caller, data, parsed, tasks};
 use crate::refusal::Refusal;
 
 /// What a caller says of a task. What has no meaning here, such as `stage`, is passed over.
-#[derive(Default, Deserialize)]
+#[derive(Default, PartialEq, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Said {
     project_id: Option<String>,
@@ -67,6 +67,8 @@ pub(super) async fn update(mut caller: Caller, Path(id): Path<String>, body: Str
             "nothing was changed: to move a task to another change, move its line to that file",
         ));
     }
+    // Beside other fields it is a place in a column, or a line that may have moved since it was shown.
+    let order = said.order.take().filter(|_| said == Said::default());
     // Callers send back what they were shown, and a blocked task is shown as todo.
     said.status.take_if(|status| status == task.status);
     said.priority.take_if(|priority| priority == task.priority);
@@ -79,7 +81,7 @@ pub(super) async fn update(mut caller: Caller, Path(id): Path<String>, body: Str
         let (plan, task) = caller.task(&id).await?;
         caller.visitor.hosted.propose(rewording(&plan, &task, title)?, &format!("task {id}")).await?;
     }
-    if let Some(line) = said.order.filter(|line| *line != task.order) {
+    if let Some(line) = order.filter(|line| *line != task.order) {
         let is_before =
             |other: &&Task| other.id != task.id && (other.order < line || (other.order == line && line > task.order));
         let place = plan
