@@ -206,5 +206,14 @@ async fn a_vault_that_answers_wrongly_is_told_from_one_that_is_away() -> anyhow:
     let (restarted, told) = tokio::join!(harness.cluster.restart(1), healing);
     told?;
     restarted?;
-    until("the node serves", || harness.zyflow(&["task", "list"]).is_ok_and(|said| said.code == 0)).await
+    until("the node serves", || harness.zyflow(&["task", "list"]).is_ok_and(|said| said.code == 0)).await?;
+
+    // A running node that is told to ask goes on asking, as its breaker allows, until it has an answer.
+    set(response("503 Service Unavailable", "{}"));
+    let pid = harness.cluster.pid(1).context("it runs")?;
+    ensure!(Command::new("kill").args(["-HUP", &pid.to_string()]).status()?.success());
+    let is_closed = || harness.json(&["status"]).ok().map(|status| status[0]["breakers"]["vault"] == "closed");
+    until("the breaker opens", || is_closed() == Some(false)).await?;
+    set(response("200 OK", &good.to_string()));
+    until("the breaker closes", || is_closed() == Some(true)).await
 }
