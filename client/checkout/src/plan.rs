@@ -306,7 +306,11 @@ fn from_start(input: &Input<'_>, change: RecordId, save: &Save<'_>, start: Start
     let base = &base;
     let unseen = unseen::unseen(seen, start.index, base, document, &cluster.blocks, &merge.ops);
     let is_stale = start.index < newest_seen;
-    let twice = if is_stale { unseen::maybe_twice(base, &cluster.blocks, &merge.ops) } else { Vec::new() };
+    let twice = if is_stale {
+        unseen::maybe_twice(base, &cluster.blocks, &merge.ops)
+    } else {
+        unseen::back_twice([input.known, shown], base, &cluster.blocks, &merge.ops)
+    };
     let overruled = known_lines::overruled(&shown[start.index].text.blocks, document, &cluster.blocks, &merge);
     let unseen = unseen.into_iter().chain(twice).chain(overruled);
     let recorded: BTreeSet<_> = merge.conflicts.iter().map(|conflict| (conflict.id, conflict.field)).collect();

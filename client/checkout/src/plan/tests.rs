@@ -523,3 +523,31 @@ fn a_line_that_was_reworded_since_is_known_by_the_words_it_had() {
     let ops = merge3(&base, &document, &shown[2].text.blocks).ops;
     assert!(matches!(&ops[..], [Op::Insert { .. }]), "{ops:?}");
 }
+
+/// Somebody else's outdated copy has put `c` back as a new task, and that wasn't shown here yet.
+#[test]
+fn a_line_that_is_pasted_here_and_put_back_elsewhere_is_named_in_a_conflict() {
+    let conflicts = |lines: &[&str]| {
+        let mut texts = Texts::new();
+        let shown = shown(lines, &mut texts);
+        let mut text = texts.text("c a b");
+        text.blocks[0].id = id(99);
+        let (change, local) = (id(100), tasks("a b c"));
+        let step = plan(&Input {
+            path: "tasks.md",
+            project: PROJECT,
+            agreed: Some((change, &shown)),
+            known: &[],
+            local: Some(&local),
+            origin: Origin::Saved,
+            cluster: &Side::Live { change, text },
+            take: None,
+            is_deletion_confirmed: false,
+            strategies: &Strategies::default(),
+        });
+        let Body::Edit { conflicts, .. } = proposal(step).unwrap().body else { panic!("it is an edit") };
+        conflicts.len()
+    };
+    assert_eq!(conflicts(&["me c a b", "me a b"]), 1);
+    assert_eq!(conflicts(&["me a b"]), 0, "two people may each write a new task with the same words");
+}

@@ -131,6 +131,31 @@ pub(super) fn maybe_twice(
     found.take(RECORDS_MAX).collect()
 }
 
+/// Conflicts for the tasks that `ops` bring back from an earlier text, as by a paste, while somebody else has brought them back too: under a new id
+/// and at another place, so that the merge takes them for two.
+pub(super) fn back_twice(
+    shown: [&[Shown]; 2],
+    base: &[Known<RecordId>],
+    cluster: &[Known<RecordId>],
+    ops: &[Op<RecordId>],
+) -> Vec<Conflict<RecordId>> {
+    let inserted = ops.iter().filter_map(|op| if let Op::Insert { block, .. } = op { Some(block) } else { None });
+    let inserted: BTreeMap<&str, &Block> =
+        inserted.filter(|block| block.kind == BlockKind::Task).map(|block| (block.title(), block)).collect();
+    if inserted.is_empty() {
+        return Vec::new();
+    }
+    let before = by_id(base);
+    let is_new = |known: &&Known<RecordId>| known.block.kind == BlockKind::Task && !before.contains_key(&known.id);
+    let twins = cluster.iter().filter(is_new).filter_map(|known| Some((known, *inserted.get(known.block.title())?)));
+    let was_gone = |block: &Block| {
+        let mut earlier = shown.into_iter().flatten().flat_map(|each| &each.text.blocks);
+        earlier.any(|known| is_new(&known) && known.block.title() == block.title())
+    };
+    let back = twins.take(RECORDS_MAX).filter(|(_, block)| was_gone(block));
+    back.map(|(known, block)| record(known.id, None, Some(block), &known.block)).collect()
+}
+
 /// The other texts that the writer can have started from: the newest and those we wrote over, unless the save holds words that only a
 /// later write of ours brought. Any where the save missed a write of ours: its buffer is an old one,
 /// and may be older than what a neighbour in the same checkout saved in between.
