@@ -41,6 +41,10 @@ pub(crate) const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
 /// campaigning node calls every other.
 const REACHABLE_AGE_MAX: Duration = Duration::from_secs(2);
 
+/// The least time from a failed attempt to connect to the next one. Calls pile up behind an attempt that hangs, and each of them makes its own
+/// afterwards. Far shorter than the time between two heartbeats, so that they are worked off.
+const RECONNECT_PAUSE: Duration = Duration::from_millis(10);
+
 /// Connections that don't wait for each other.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Lane {
@@ -271,6 +275,7 @@ impl Peers {
 
 /// The URI is never resolved: the connector knows the address. It only becomes the `:authority` of requests.
 fn connect_lazily(net: Arc<dyn Net>, node: NodeId, address: String) -> Channel {
+    let failed_at: Arc<Mutex<Option<Instant>>> = Arc::default();
     Endpoint::from_static("http://node.zyflow.internal")
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
@@ -278,7 +283,15 @@ fn connect_lazily(net: Arc<dyn Net>, node: NodeId, address: String) -> Channel {
         .keep_alive_timeout(KEEP_ALIVE_TIMEOUT)
         .keep_alive_while_idle(true)
         .connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
-            let connecting = net.connect(node, address.clone());
-            async move { connecting.await.map(TokioIo::new) }
+            let (net, address, failed_at) = (Arc::clone(&net), address.clone(), Arc::clone(&failed_at));
+            async move {
+                let failed = *failed_at.lock().unwrap_or_else(PoisonError::into_inner);
+                if let Some(failed) = failed.filter(|failed| failed.elapsed() < RECONNECT_PAUSE) {
+                    tokio::time::sleep_until(failed + RECONNECT_PAUSE).await;
+                }
+                let connected = net.connect(node, address).await;
+                *failed_at.lock().unwrap_or_else(PoisonError::into_inner) = connected.is_err().then(Instant::now);
+                connected.map(TokioIo::new)
+            }
         }))
 }
