@@ -15,12 +15,12 @@ fn id(number: u64) -> RecordId {
     RecordId(EventId::from_u64(number))
 }
 
-/// `a b* (c)` is three tasks, the second one ticked and the third one commented out.
+/// `a b* (c)` is three tasks, the second one ticked and the third one commented out. `a,b` is one task of two words.
 fn tasks(words: &str) -> String {
     let line = |word: &str| match (word.strip_suffix('*'), word.strip_prefix('(')) {
         (Some(word), _) => format!("- [x] {word}\n"),
         (_, Some(word)) => format!("<!--\n- [ ] {}\n-->\n", word.trim_end_matches(')')),
-        (None, None) => format!("- [ ] {word}\n"),
+        (None, None) => format!("- [ ] {}\n", word.replace(',', " ")),
     };
     words.split_whitespace().map(line).collect()
 }
@@ -527,12 +527,12 @@ fn a_line_that_was_reworded_since_is_known_by_the_words_it_had() {
 /// Somebody else's outdated copy has put `c` back as a new task, and that wasn't shown here yet.
 #[test]
 fn a_line_that_is_pasted_here_and_put_back_elsewhere_is_named_in_a_conflict() {
-    let conflicts = |lines: &[&str]| {
+    let conflicts = |lines: &[&str], pasted: &str, elsewhere: &str| {
         let mut texts = Texts::new();
         let shown = shown(lines, &mut texts);
-        let mut text = texts.text("c a b");
+        let mut text = texts.text(elsewhere);
         text.blocks[0].id = id(99);
-        let (change, local) = (id(100), tasks("a b c"));
+        let (change, local) = (id(100), tasks(pasted));
         let step = plan(&Input {
             path: "tasks.md",
             project: PROJECT,
@@ -548,6 +548,8 @@ fn a_line_that_is_pasted_here_and_put_back_elsewhere_is_named_in_a_conflict() {
         let Body::Edit { conflicts, .. } = proposal(step).unwrap().body else { panic!("it is an edit") };
         conflicts.len()
     };
-    assert_eq!(conflicts(&["me c a b", "me a b"]), 1);
-    assert_eq!(conflicts(&["me a b"]), 0, "two people may each write a new task with the same words");
+    assert_eq!(conflicts(&["me c a b", "me a b"], "a b c", "c a b"), 1);
+    let (older, newer) = ("sew,torn,tent,door,flap", "sew,torn,tent,door,flap,today");
+    assert_eq!(conflicts(&[&format!("me {newer} a b"), "me a b"], &format!("a b {newer}"), &format!("{older} a b")), 1);
+    assert_eq!(conflicts(&["me a b"], "a b c", "c a b"), 0, "two people may each write a new task with the same words");
 }

@@ -132,7 +132,7 @@ pub(super) fn maybe_twice(
 }
 
 /// Conflicts for the tasks that `ops` bring back from an earlier text, as by a paste, while somebody else has brought them back too: under a new id
-/// and at another place, so that the merge takes them for two.
+/// and at another place, maybe in older words, so that the merge takes them for two.
 pub(super) fn back_twice(
     shown: [&[Shown]; 2],
     base: &[Known<RecordId>],
@@ -140,20 +140,24 @@ pub(super) fn back_twice(
     ops: &[Op<RecordId>],
 ) -> Vec<Conflict<RecordId>> {
     let inserted = ops.iter().filter_map(|op| if let Op::Insert { block, .. } = op { Some(block) } else { None });
-    let inserted: BTreeMap<&str, &Block> =
-        inserted.filter(|block| block.kind == BlockKind::Task).map(|block| (block.title(), block)).collect();
+    let inserted: Vec<&Block> = inserted.filter(|block| block.kind == BlockKind::Task).take(RECORDS_MAX).collect();
     if inserted.is_empty() {
         return Vec::new();
     }
     let before = by_id(base);
-    let is_new = |known: &&Known<RecordId>| known.block.kind == BlockKind::Task && !before.contains_key(&known.id);
-    let twins = cluster.iter().filter(is_new).filter_map(|known| Some((known, *inserted.get(known.block.title())?)));
-    let was_gone = |block: &Block| {
-        let mut earlier = shown.into_iter().flatten().flat_map(|each| &each.text.blocks);
-        earlier.any(|known| is_new(&known) && known.block.title() == block.title())
-    };
-    let back = twins.take(RECORDS_MAX).filter(|(_, block)| was_gone(block));
-    back.map(|(known, block)| record(known.id, None, Some(block), &known.block)).collect()
+    let is_beyond = |known: &&Known<RecordId>| known.block.kind == BlockKind::Task && !before.contains_key(&known.id);
+    let mut new: Vec<&Known<RecordId>> = cluster.iter().filter(is_beyond).take(RECORDS_MAX).collect();
+    if new.is_empty() {
+        return Vec::new();
+    }
+    let earlier = shown.into_iter().flatten().flat_map(|each| &each.text.blocks);
+    let gone: BTreeSet<&str> = earlier.filter(is_beyond).map(|known| known.block.title()).collect();
+    let found = inserted.into_iter().filter(|block| gone.contains(block.title())).filter_map(|block| {
+        let is_twin = |title: &str| title == block.title() || is_reworded(title, block.title());
+        let known = new.swap_remove(new.iter().position(|known| is_twin(known.block.title()))?);
+        Some(record(known.id, None, Some(block), &known.block))
+    });
+    found.collect()
 }
 
 /// The other texts that the writer can have started from: the newest and those we wrote over, unless the save holds words that only a
