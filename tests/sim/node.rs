@@ -65,6 +65,13 @@ pub struct Running {
     flushable: watch::Sender<Option<u64>>,
 }
 
+impl Running {
+    /// A channel that is closed once this process is gone.
+    pub fn life(&self) -> mpsc::UnboundedSender<Ask> {
+        self.asks.clone()
+    }
+}
+
 struct SimClock {
     ahead_ms: u64,
 }

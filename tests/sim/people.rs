@@ -8,6 +8,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
+use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::oneshot::{self, Receiver, error::TryRecvError};
 use zyflow_checkout::team::{self, Team};
 use zyflow_machine::command::{Author, Command};
@@ -69,6 +70,8 @@ pub struct People {
     asked: Vec<(team::Ask, Answer)>,
     /// What each file held when it was last looked at.
     bytes_seen: Vec<Option<Vec<u8>>>,
+    /// Of the process that each checkout runs in: [`Running::life`].
+    lives: Vec<Option<UnboundedSender<Ask>>>,
     next: Duration,
     is_home: bool,
 }
@@ -85,8 +88,19 @@ impl People {
         let mut rng = StdRng::seed_from_u64(seed);
         let team = Team::new(machines.len(), rng.random(), plant).expect("invariant: the plants have the same names");
         ledger.book().plan = team.first_blocks();
-        let bytes_seen = vec![None; machines.len()];
-        Self { team, machines, ledger, facts, rng, asked: Vec::new(), bytes_seen, next: Duration::ZERO, is_home: false }
+        let (bytes_seen, lives) = (vec![None; machines.len()], vec![None; machines.len()]);
+        Self {
+            team,
+            machines,
+            ledger,
+            facts,
+            rng,
+            asked: Vec::new(),
+            bytes_seen,
+            lives,
+            next: Duration::ZERO,
+            is_home: false,
+        }
     }
 
     /// What happens in one step of the simulation, which is at `now`.
@@ -106,10 +120,15 @@ impl People {
             self.team.answer(ask, outcome.ok().flatten());
         }
         for (at, machine) in self.machines.iter().enumerate() {
-            match machine.running() {
-                Some(running) if !self.team.is_running(at) => self.team.start(at, Arc::new(cluster(&running))),
-                None if self.team.is_running(at) => self.team.stop(at),
-                Some(_) | None => {}
+            // A machine may crash and run again between two steps: its checkout must not go on with the tables of the old process.
+            if self.lives[at].take_if(|life| life.is_closed()).is_some() {
+                self.team.stop(at);
+            }
+            if !self.team.is_running(at)
+                && let Some(running) = machine.running()
+            {
+                self.team.start(at, Arc::new(cluster(&running)));
+                self.lives[at] = Some(running.life());
             }
             let asked = self.team.step(at, now);
             let bytes = self.team.bytes_at(at);
