@@ -97,7 +97,10 @@ async fn an_id_is_never_used_again_whatever_a_node_has_been_through() {
     until("the log to be purged", || (cluster.node(leader).status().purged > 0).then_some(())).await;
     // By a snapshot ...
     join(&mut cluster, 5).await;
-    assert!(cluster.node(5).consensus().counts().snapshots_installed >= 1);
+    until("the snapshot to be counted", || {
+        (cluster.node(5).consensus().counts().snapshots_installed >= 1).then_some(())
+    })
+    .await;
     cluster.settle().await;
     // ... and after a restart of everybody.
     for id in [1, 2, 3, 5] {

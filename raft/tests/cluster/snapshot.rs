@@ -23,7 +23,10 @@ async fn a_new_learner_gets_a_snapshot_and_has_the_same_digest() {
     let address = cluster.node(4).address.clone();
     cluster.node(leader).consensus().add_learner(4, NodeInfo::at(address), soon()).await.unwrap();
     cluster.settle().await;
-    assert!(cluster.node(4).consensus().counts().snapshots_installed >= 1);
+    until("the snapshot to be counted", || {
+        (cluster.node(4).consensus().counts().snapshots_installed >= 1).then_some(())
+    })
+    .await;
     assert!(cluster.node(4).status().learners.contains_key(&4));
     // It takes commands too, and survives a restart with what it got.
     cluster.accept(4, project("from the learner")).await;
@@ -67,5 +70,8 @@ async fn a_node_that_was_away_past_the_log_gets_a_snapshot() {
     }
     cluster.restart(away).await;
     cluster.settle().await;
-    assert!(cluster.node(away).consensus().counts().snapshots_installed >= 1);
+    until("the snapshot to be counted", || {
+        (cluster.node(away).consensus().counts().snapshots_installed >= 1).then_some(())
+    })
+    .await;
 }
