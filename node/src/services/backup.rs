@@ -49,6 +49,9 @@ const TAKEN_WITHIN: Duration = Duration::from_secs(30);
 /// Objects that are read at once: each reads and seals as fast as a disk and a processor can.
 const READS_MAX: usize = 1;
 
+/// How long a caller waits for its turn: the thread of a read that the same caller has just given up needs a moment to notice.
+const TURN_WITHIN: Duration = Duration::from_secs(3);
+
 type Answer = Result<ReadBackupResponse, Status>;
 
 /// The service.
@@ -131,8 +134,9 @@ impl Backup for BackupService {
         request: Request<ReadBackupRequest>,
     ) -> Result<Response<Self::ReadBackupStream>, Status> {
         let busy =
-            |_| ApiError::new(ErrorCode::Overloaded, "this node is already making a backup: wait, or use another node");
-        let turn = Arc::clone(&self.turn).try_acquire_owned().map_err(busy)?;
+            || ApiError::new(ErrorCode::Overloaded, "this node is already making a backup: wait, or use another node");
+        let turn = tokio::time::timeout(TURN_WITHIN, Arc::clone(&self.turn).acquire_owned()).await;
+        let turn = turn.ok().and_then(Result::ok).ok_or_else(busy)?;
         let asker = asker(&request)?;
         let after = self.after(request.into_inner())?;
         let is_current = self.settle(after).await?;
