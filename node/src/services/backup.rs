@@ -135,7 +135,7 @@ impl Backup for BackupService {
     ) -> Result<Response<Self::ReadBackupStream>, Status> {
         let busy =
             || ApiError::new(ErrorCode::Overloaded, "this node is already making a backup: wait, or use another node");
-        let turn = tokio::time::timeout(TURN_WITHIN, Arc::clone(&self.turn).acquire_owned()).await;
+        let turn = timeout(TURN_WITHIN, Arc::clone(&self.turn).acquire_owned()).await;
         let turn = turn.ok().and_then(Result::ok).ok_or_else(busy)?;
         let asker = asker(&request)?;
         let after = self.after(request.into_inner())?;
