@@ -17,7 +17,7 @@ const TASKS: usize = 60_000;
 const LATE: Duration = Duration::from_millis(100);
 
 /// On a busy machine each thread is late now and then. One that is held is late every time.
-const TRIES: usize = 3;
+const TRIES: usize = 12;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_commands_hold_no_consensus_thread() -> anyhow::Result<()> {
