@@ -48,7 +48,7 @@ mod tests {
             std::fs::create_dir_all(home.path().join(folder)).unwrap();
         }
         let told = |root: &str| warning(&home.path().join(root));
-        assert!(told("shared/work/app").unwrap().starts_with("Syncthing"));
+        assert!(told("shared/code/app").unwrap().starts_with("Syncthing"));
         assert!(told("OneDrive/app").unwrap().starts_with("OneDrive"));
         assert_eq!(told("work/MyDropbox"), None);
     }
