@@ -18,6 +18,9 @@ use zyflow_machine::id::ClusterTime;
 /// The pause between two questions to a provider that names none, and what `slow_down` adds to it (RFC 8628, section 3.5).
 const POLL_PAUSE: Duration = Duration::from_secs(5);
 
+/// The pause before a new cluster is asked again: it reaches the level that has sessions a moment after its start.
+const UPGRADE_PAUSE: Duration = Duration::from_millis(200);
+
 /// How long somebody is waited for, if the provider doesn't give up before.
 const LOGIN_WITHIN: Duration = Duration::from_mins(30);
 
@@ -30,7 +33,13 @@ pub(super) struct LoginArgs {
 
 pub(super) async fn link(context: &Context) -> Result<Report, Failure> {
     let ask = |mut auth: AuthClient<_>| async move { auth.open_console(v1::OpenConsoleRequest {}).await };
-    let made = context.client()?.auth(context.within(), ask).await?;
+    let (client, end) = (context.client()?, Instant::now() + context.within());
+    let made = loop {
+        match client.auth(context.within(), ask).await {
+            Err(error) if error.code() == Code::Upgrade && Instant::now() < end => sleep(UPGRADE_PAUSE).await,
+            answer => break answer?,
+        }
+    };
     for note in &made.notes {
         context.remark(note);
     }
