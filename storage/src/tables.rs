@@ -23,6 +23,7 @@
 
 mod apply;
 mod backups;
+mod cache;
 mod codec;
 mod config;
 mod database;

@@ -187,10 +187,29 @@ impl LocalKey {
     /// # Errors
     /// The plaintext is over [`PLAINTEXT_BYTES_MAX`], or the operating system gives no random bytes.
     pub fn seal(&self, context: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, LocalKeyError> {
+        self.seal_with(random::bytes()?, context, plaintext)
+    }
+
+    /// Seals many records with one call for their nonces; `encode` gives the context and the plaintext of one, and must depend on it alone.
+    /// The records are fixed before the nonces are drawn, so a machine that is cloned halfway seals the same text under each nonce in both copies.
+    ///
+    /// # Errors
+    /// As [`LocalKey::seal`].
+    pub fn seal_each<'a, T, C: AsRef<[u8]> + 'a>(
+        &'a self,
+        records: &'a [T],
+        encode: fn(&T) -> (C, Vec<u8>),
+    ) -> Result<impl Iterator<Item = Result<Vec<u8>, LocalKeyError>> + 'a, LocalKeyError> {
+        let mut nonces = vec![[0; NONCE_BYTES]; records.len()];
+        random::fill(nonces.as_flattened_mut())?;
+        let encoded = records.iter().map(encode).zip(nonces);
+        Ok(encoded.map(|((context, plaintext), nonce)| self.seal_with(nonce, context.as_ref(), &plaintext)))
+    }
+
+    fn seal_with(&self, nonce: [u8; NONCE_BYTES], context: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, LocalKeyError> {
         if plaintext.len() > PLAINTEXT_BYTES_MAX {
             return Err(LocalKeyError::TooLarge { bytes: plaintext.len() });
         }
-        let nonce = random::bytes::<NONCE_BYTES>()?;
         let mut epoch = self.active.load();
         while epoch.asked.fetch_add(1, Ordering::Relaxed) >= self.records_per_epoch_max {
             self.rotate(epoch.id)?;

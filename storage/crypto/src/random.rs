@@ -11,6 +11,11 @@ pub struct RandomError(getrandom::Error);
 /// `N` random bytes by one call of getrandom(2).
 pub(crate) fn bytes<const N: usize>() -> Result<[u8; N], RandomError> {
     let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(RandomError)?;
+    fill(&mut bytes)?;
     Ok(bytes)
+}
+
+/// The same for any number of them.
+pub(crate) fn fill(bytes: &mut [u8]) -> Result<(), RandomError> {
+    getrandom::fill(bytes).map_err(RandomError)
 }

@@ -166,8 +166,11 @@ pub fn decode_fact(bytes: &[u8]) -> Result<Fact, FormatError> {
     decode("fact", FACT_FORMAT, bytes)
 }
 
+/// Room for a task with a note, so that its buffer needn't grow.
+const USUAL_BYTES: usize = 512;
+
 pub(crate) fn encode<T: Serialize>(version: u16, value: &T) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(256);
+    let mut bytes = Vec::with_capacity(USUAL_BYTES);
     bytes.extend_from_slice(&version.to_be_bytes());
     postcard::to_extend(value, bytes).expect("invariant: memory is the only sink and every length is known")
 }

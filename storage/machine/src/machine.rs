@@ -22,7 +22,7 @@ use crate::limits::{self, check};
 use crate::outcome::{Outcome, Reject};
 use crate::planted::{Bug, is_planted};
 use crate::record::Kind;
-use crate::scratch::{OUT_OF_ORDINALS, Scratch};
+use crate::scratch::{Made, OUT_OF_ORDINALS, Scratch};
 use crate::session::{Seen, Sessions};
 use crate::view::View;
 use serde::{Deserialize, Serialize};
@@ -146,20 +146,20 @@ impl Machine {
         self.sessions.sweep(revision);
         self.time = self.time.max(batch.stamped);
         let mut scratch = Scratch::new(view, revision);
-        let mut effects = Effects {
-            outcomes: Vec::with_capacity(batch.commands.len()),
-            rows: Vec::with_capacity(batch.commands.len()),
-        };
+        let mut outcomes = Vec::with_capacity(batch.commands.len());
+        let mut rows = Vec::with_capacity(batch.commands.len());
         for (index, command) in batch.commands.iter().enumerate() {
             let outcome = match check("commands of one entry", index + 1, limits::COMMANDS_PER_BATCH_MAX) {
-                Ok(()) => self.step(&mut scratch, command, &mut effects.rows)?,
+                Ok(()) => self.step(&mut scratch, command, &mut rows)?,
                 Err(reject) => Outcome::Rejected(reject),
             };
-            effects.outcomes.push(outcome);
+            outcomes.push(outcome);
         }
+        drop(scratch);
+        self.sessions.settle();
         self.revision = revision;
         self.is_torn = false;
-        Ok(effects)
+        Ok(Effects { outcomes, rows: rows.into_iter().map(|(made, by)| (made.into_row(), by)).collect() })
     }
 
     fn check_order(&self, revision: Revision) {
@@ -172,7 +172,7 @@ impl Machine {
         &mut self,
         scratch: &mut Scratch<'_, V>,
         command: &Command,
-        rows: &mut Vec<(RowChange, Arc<Provenance>)>,
+        rows: &mut Vec<(Made, Arc<Provenance>)>,
     ) -> Result<Outcome, V::Error> {
         let revision = scratch.revision();
         if let Some(request) = command.request
@@ -207,7 +207,7 @@ impl Machine {
             let (digest, made) = scratch.commit(self.rows);
             self.rows = digest;
             for row in made {
-                if row.kind == Kind::Principal {
+                if row.stored.kind == Kind::Principal {
                     self.rights = revision;
                 }
                 rows.push((row, Arc::clone(&provenance)));

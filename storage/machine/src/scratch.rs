@@ -26,13 +26,30 @@ use std::sync::Arc;
 type Standing = (Vec<u8>, RecordId);
 type Address = (Kind, RecordId, Vec<u8>, RecordId);
 
+/// A row whose record is still shared with the [`Scratch`] that made it.
+pub(crate) struct Made {
+    id: RecordId,
+    pub(crate) stored: Arc<Stored>,
+    previous: Option<EventId>,
+    fact: Fact,
+}
+
+impl Made {
+    /// Copies nothing once the scratch is gone.
+    pub(crate) fn into_row(self) -> RowChange {
+        let Self { id, stored, previous, fact } = self;
+        let Stored { version, kind, parent, order, record } = Arc::unwrap_or_clone(stored);
+        RowChange { version, id, kind, parent, order, record, previous, fact }
+    }
+}
+
 /// A view that can be written to, one command at a time.
 pub(crate) struct Scratch<'v, V: View> {
     view: &'v V,
     revision: Revision,
     ordinal: u32,
     ordinal_at_start: u32,
-    rows: Vec<RowChange>,
+    rows: Vec<Made>,
     latest: BTreeMap<RecordId, Arc<Stored>>,
     places: BTreeSet<Address>,
     before: BTreeMap<RecordId, Option<Arc<Stored>>>,
@@ -58,7 +75,7 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     /// Keeps what the command did and begins the next one; returns its rows and the digest of all rows, which was `digest` before.
-    pub(crate) fn commit(&mut self, digest: Digest) -> (Digest, impl Iterator<Item = RowChange>) {
+    pub(crate) fn commit(&mut self, digest: Digest) -> (Digest, impl Iterator<Item = Made>) {
         let digest = self.digest_after(digest);
         self.ordinal_at_start = self.ordinal;
         self.before.clear();
@@ -115,19 +132,13 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     fn put(&mut self, event: Event, current: Option<&Arc<Stored>>) {
-        let id = event.record;
-        let row = evolve(event, current.map(Arc::as_ref))
-            .expect("invariant: decide makes only facts that fit the record it read");
+        let RowChange { version, id, kind, parent, order, record, previous, fact } =
+            evolve(event, current.map(Arc::as_ref))
+                .expect("invariant: decide makes only facts that fit the record it read");
         self.before.entry(id).or_insert_with(|| current.cloned());
-        let stored = Stored {
-            version: row.version,
-            kind: row.kind,
-            parent: row.parent,
-            order: row.order.clone(),
-            record: row.record.clone(),
-        };
-        self.set(id, Some(Arc::new(stored)));
-        self.rows.push(row);
+        let stored = Arc::new(Stored { version, kind, parent, order, record });
+        self.set(id, Some(Arc::clone(&stored)));
+        self.rows.push(Made { id, stored, previous, fact });
     }
 
     fn set(&mut self, id: RecordId, stored: Option<Arc<Stored>>) {

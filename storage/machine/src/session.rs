@@ -15,7 +15,8 @@ use crate::id::{RequestId, Revision, SessionId};
 use crate::limits::{SESSION_BYTES_MAX, SESSION_IDLE_REVISIONS, SESSION_WINDOW, SESSIONS_MAX};
 use crate::outcome::{Outcome, Reject};
 use serde::{Deserialize, Serialize, Serializer};
-use std::collections::{BTreeMap, BTreeSet};
+use smallvec::SmallVec;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 const WHAT: &str = "session";
 
@@ -38,13 +39,28 @@ pub(crate) struct Sessions {
     by_use: BTreeSet<(Revision, SessionId)>,
     /// Changed since [`Sessions::take_dirty`].
     dirty: BTreeSet<SessionId>,
+    /// Changed since [`Sessions::settle`]. They are hashed once for an entry, however many of its commands are theirs.
+    unsettled: Vec<SessionId>,
+    /// Of all the others.
     digest: Digest,
 }
 
 impl Sessions {
     /// Their part of the machine's digest.
     pub(crate) fn digest(&self) -> Digest {
-        self.digest
+        let unsettled = self.unsettled.iter().filter_map(|id| Some(self.live.get(id)?.hash(*id)));
+        unsettled.fold(self.digest, Digest::add)
+    }
+
+    /// Hashes the sessions that have changed, so that [`Sessions::digest`] needn't.
+    pub(crate) fn settle(&mut self) {
+        for id in self.unsettled.drain(..) {
+            if let Some(session) = self.live.get_mut(&id) {
+                let digest = session.hash(id);
+                session.summand = Some(digest);
+                self.digest = self.digest.add(digest);
+            }
+        }
     }
 
     /// Opens a session; past [`SESSIONS_MAX`] the one that was idle longest makes room.
@@ -54,18 +70,17 @@ impl Sessions {
         {
             self.close(idle);
         }
-        let session = Session::new(id, revision);
-        self.digest = self.digest.add(session.digest);
+        self.unsettled.push(id);
         self.by_use.insert((revision, id));
         self.dirty.insert(id);
-        self.live.insert(id, session);
+        self.live.insert(id, Session { last_used: revision, ..Session::default() });
     }
 
     /// Forgets a session.
     pub(crate) fn close(&mut self, id: SessionId) {
         if let Some(session) = self.live.remove(&id) {
             self.by_use.remove(&(session.last_used, id));
-            self.digest = self.digest.remove(session.digest);
+            self.digest = self.digest.remove(session.summand.unwrap_or_default());
             self.dirty.insert(id);
         }
     }
@@ -109,13 +124,14 @@ impl Sessions {
     pub(crate) fn restore(saved: impl Iterator<Item = (SessionId, Vec<u8>)>) -> Result<Self, FormatError> {
         let mut sessions = Self::default();
         for (id, bytes) in saved {
-            let session = Session::restore(id, &bytes)?;
-            sessions.digest = sessions.digest.add(session.digest);
+            let session = Session::restore(&bytes)?;
+            sessions.unsettled.push(id);
             sessions.by_use.insert((session.last_used, id));
             if sessions.live.insert(id, session).is_some() {
                 return Err(FormatError::Inconsistent { what: WHAT, why: "it is there twice" });
             }
         }
+        sessions.settle();
         Ok(sessions)
     }
 
@@ -128,9 +144,10 @@ impl Sessions {
             self.by_use.insert((revision, id));
             session.last_used = revision;
         }
-        let digest = session.hash(id);
-        self.digest = self.digest.remove(session.digest).add(digest);
-        session.digest = digest;
+        if let Some(summand) = session.summand.take() {
+            self.digest = self.digest.remove(summand);
+            self.unsettled.push(id);
+        }
         self.dirty.insert(id);
         Some(result)
     }
@@ -141,10 +158,13 @@ impl Sessions {
 /// # Errors
 /// Where the bytes are of another version or damaged.
 pub fn digest_of_saved(id: SessionId, bytes: &[u8]) -> Result<Digest, FormatError> {
-    Session::restore(id, bytes).map(|session| session.digest)
+    Session::restore(bytes).map(|session| session.hash(id))
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// An encoded outcome. The usual one has under ten bytes.
+type Encoded = SmallVec<[u8; 16]>;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 struct Session {
     last_used: Revision,
     /// The largest number seen.
@@ -153,12 +173,12 @@ struct Session {
     floor: u64,
     /// Hash of everything the session was told.
     chain: [u8; 32],
-    /// Encoded outcomes, all numbered in `floor + 1 ..= highest`.
-    outcomes: BTreeMap<u64, Vec<u8>>,
+    /// In the order of their numbers, which are all in `floor + 1 ..= highest`.
+    outcomes: VecDeque<(u64, Encoded)>,
     /// Sum of their lengths.
     bytes: usize,
-    /// What it adds to the digest.
-    digest: Digest,
+    /// What it adds to the digest; `None` = it is unsettled.
+    summand: Option<Digest>,
 }
 
 /// What is stored of a session; an encoded outcome is borrowed to be written and owned once it is read.
@@ -181,26 +201,17 @@ impl Serialize for Bytes<'_> {
 }
 
 impl Session {
-    fn new(id: SessionId, revision: Revision) -> Self {
-        let mut session = Self {
-            last_used: revision,
-            highest: 0,
-            floor: 0,
-            chain: [0; 32],
-            outcomes: BTreeMap::new(),
-            bytes: 0,
-            digest: Digest::ZERO,
-        };
-        session.digest = session.hash(id);
-        session
+    /// Where the outcome of this number stands, or would.
+    fn place_of(&self, seq: u64) -> usize {
+        if seq > self.highest { self.outcomes.len() } else { self.outcomes.partition_point(|(other, _)| *other < seq) }
     }
 
     fn look_up(&self, seq: u64) -> Seen {
         if seq <= self.floor {
             return Seen::Refused(Reject::RequestTooOld { seq, window: SESSION_WINDOW });
         }
-        match self.outcomes.get(&seq) {
-            Some(bytes) => {
+        match self.outcomes.get(self.place_of(seq)).filter(|(found, _)| *found == seq) {
+            Some((_, bytes)) => {
                 Seen::Before(format::decode_outcome(bytes).expect("invariant: encoded here or checked by restore"))
             }
             None => Seen::Never,
@@ -213,13 +224,16 @@ impl Session {
         hasher.update(&self.chain).update(&revision.0.to_be_bytes()).update(&seq.to_be_bytes()).update(&bytes);
         self.chain = *hasher.finalize().as_bytes();
         self.bytes += bytes.len();
-        self.outcomes.insert(seq, bytes);
+        let place = self.place_of(seq);
+        match self.outcomes.get_mut(place).filter(|(found, _)| *found == seq) {
+            Some((_, known)) => *known = Encoded::from_slice(&bytes),
+            None => self.outcomes.insert(place, (seq, Encoded::from_slice(&bytes))),
+        }
         self.highest = self.highest.max(seq);
         self.floor = self.floor.max(self.highest.saturating_sub(SESSION_WINDOW));
-        while let Some(oldest) = self.outcomes.first_entry()
-            && (*oldest.key() <= self.floor || (self.bytes > SESSION_BYTES_MAX && *oldest.key() < self.highest))
-        {
-            let (seq, bytes) = oldest.remove_entry();
+        while let Some((seq, bytes)) = self.outcomes.pop_front_if(|(oldest, _)| {
+            *oldest <= self.floor || (self.bytes > SESSION_BYTES_MAX && *oldest < self.highest)
+        }) {
             self.floor = self.floor.max(seq);
             self.bytes -= bytes.len();
         }
@@ -236,13 +250,13 @@ impl Session {
     }
 
     fn save(&self) -> Vec<u8> {
-        let outcomes = self.outcomes.iter().map(|(&seq, bytes)| (seq, Bytes(bytes))).collect();
+        let outcomes = self.outcomes.iter().map(|(seq, bytes)| (*seq, Bytes(bytes))).collect();
         let saved =
             Saved { last_used: self.last_used, highest: self.highest, floor: self.floor, chain: self.chain, outcomes };
         format::encode(SESSION_FORMAT, &saved)
     }
 
-    fn restore(id: SessionId, bytes: &[u8]) -> Result<Self, FormatError> {
+    fn restore(bytes: &[u8]) -> Result<Self, FormatError> {
         let saved: Saved<Vec<u8>> = format::decode(WHAT, SESSION_FORMAT, bytes)?;
         let is_ascending = saved.outcomes.is_sorted_by(|(low, _), (high, _)| low < high);
         let is_inside = |seq: u64| saved.floor < seq && seq <= saved.highest;
@@ -253,17 +267,15 @@ impl Session {
             });
         }
         saved.outcomes.iter().try_for_each(|(_, bytes)| format::decode_outcome(bytes).map(drop))?;
-        let mut session = Self {
+        Ok(Self {
             last_used: saved.last_used,
             highest: saved.highest,
             floor: saved.floor,
             chain: saved.chain,
             bytes: saved.outcomes.iter().map(|(_, bytes)| bytes.len()).sum(),
-            outcomes: saved.outcomes.into_iter().collect(),
-            digest: Digest::ZERO,
-        };
-        session.digest = session.hash(id);
-        Ok(session)
+            outcomes: saved.outcomes.iter().map(|(seq, bytes)| (*seq, Encoded::from_slice(bytes))).collect(),
+            summand: None,
+        })
     }
 }
 

@@ -35,6 +35,8 @@ const TEXT_LOG_BYTES: usize = 1 << 20;
 const TEXT_LOG_FILES: usize = 4;
 /// The manifest is rewritten when it gets longer than this.
 const MANIFEST_BYTES_MAX: usize = 8 << 20;
+/// A table file goes to the disk in such parts while it is written, so that no sync of the WAL waits behind all of it.
+const WRITE_BACK_BYTES: u64 = 1 << 20;
 /// Read ahead of a scan.
 const READ_AHEAD_BYTES: usize = 1 << 20;
 /// One value written while warming WAL files up.
@@ -54,6 +56,7 @@ fn options(write_buffer_bytes: usize, recovery: DBRecoveryMode) -> Options {
     options.set_soft_pending_compaction_bytes_limit(0);
     options.set_hard_pending_compaction_bytes_limit(0);
     options.set_max_background_jobs(BACKGROUND_JOBS);
+    options.set_bytes_per_sync(WRITE_BACK_BYTES);
     options.set_avoid_unnecessary_blocking_io(true);
     // There is one writer: these two only cost it.
     options.set_allow_concurrent_memtable_write(false);

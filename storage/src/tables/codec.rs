@@ -97,8 +97,17 @@ impl Codec {
         }
     }
 
-    pub(crate) fn seal_row(&self, row: &Row) -> Result<Vec<u8>, TablesError> {
-        self.seal_body(row.stored.version, row.id, row.previous, &encode(row))
+    /// The bodies of rows, in their order.
+    pub(crate) fn seal_rows<'a>(
+        &'a self,
+        rows: &'a [&'a Arc<Row>],
+    ) -> Result<impl Iterator<Item = Result<Vec<u8>, TablesError>> + 'a, TablesError> {
+        let sealed =
+            self.key.seal_each(rows, |row| (row_context(row.stored.version, row.id, row.previous), encode(row)));
+        let sealed = sealed.map_err(|source| sealing("seal", format!("{} versions", rows.len()), source))?;
+        Ok(rows.iter().zip(sealed).map(|(row, body)| {
+            body.map_err(|source| sealing("seal", format!("version {} of {}", row.stored.version, row.id), source))
+        }))
     }
 
     pub(crate) fn seal_body(

@@ -99,8 +99,9 @@ fn append_versions<'a>(
         .prepare_cached("INSERT INTO versions (version, id, previous, body) VALUES (?1, ?2, ?3, ?4)")
         .map_err(failed())?;
     let mut heads: BTreeMap<RecordId, HeadWrite<'a>> = BTreeMap::new();
-    for row in group.changes.iter().flat_map(|change| &change.rows) {
-        let body = codec.seal_row(row)?;
+    let rows: Vec<&Arc<Row>> = group.changes.iter().flat_map(|change| &change.rows).collect();
+    for (&row, body) in rows.iter().zip(codec.seal_rows(&rows)?) {
+        let body = body?;
         let previous = row.previous.map(|previous| to_sql(previous.to_u64()));
         append
             .execute((to_sql(row.stored.version.to_u64()), to_sql(row.id.to_u64()), previous, body))
@@ -119,6 +120,9 @@ fn write_heads(
     heads: &BTreeMap<RecordId, HeadWrite<'_>>,
 ) -> Result<(), TablesError> {
     let failed = || TablesError::sqlite("write the head of a record");
+    let mut update = transaction
+        .prepare_cached("UPDATE head SET live = ?2, status = ?3, version = ?4 WHERE id = ?1")
+        .map_err(failed())?;
     for (id, head) in heads {
         let stored = &head.newest.stored;
         let is_live = stored.record.is_some();
@@ -135,9 +139,7 @@ fn write_heads(
                 .prepare_cached("UPDATE head SET ord = ?2, live = ?3, status = ?4, version = ?5 WHERE id = ?1")
                 .and_then(|mut statement| statement.execute((key, place(), is_live, status, version)))
         } else {
-            transaction
-                .prepare_cached("UPDATE head SET live = ?2, status = ?3, version = ?4 WHERE id = ?1")
-                .and_then(|mut statement| statement.execute((key, is_live, status, version)))
+            update.execute((key, is_live, status, version))
         };
         if written.map_err(failed())? != 1 {
             return Err(TablesError::damaged(format!("the head of {id} is missing")));

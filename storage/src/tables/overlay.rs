@@ -18,22 +18,19 @@
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
-use moka::sync::Cache;
 use zyflow_machine::id::{ClusterTime, EventId, RecordId, Revision};
 use zyflow_machine::record::Retention;
-use zyflow_machine::view::{Stored, is_gone};
+use zyflow_machine::view::is_gone;
 
+use super::cache::{VersionCache, version_cache};
 use super::config::TablesConfig;
-use super::entry::{Change, Row, text_bytes};
+use super::entry::{Change, Row};
 use super::hash::HashIds;
 use super::past::{Edge, Past, RecentTime};
 use super::pinned::PastCache;
 use super::pool::Pool;
 use super::siblings::{Families, Family, Siblings};
 use super::undone::Undone;
-
-/// Bytes of a cached record besides its texts: fields with their revisions, allocations, the cache's own entry.
-pub(super) const CACHED_FIXED_BYTES: usize = 768;
 
 /// What lies below the overlay: one database and the cache of it.
 pub(crate) struct Base {
@@ -42,7 +39,7 @@ pub(crate) struct Base {
     /// For apply alone, which must not wait for those who ask.
     pub(crate) apply_reader: Pool,
     /// The newest versions that SQLite has, opened.
-    pub(crate) cache: Cache<RecordId, Arc<Stored>, HashIds>,
+    pub(crate) cache: VersionCache<RecordId>,
     /// What was read of the past.
     pub(crate) past: PastCache,
     /// What restores have undone.
@@ -51,16 +48,10 @@ pub(crate) struct Base {
 
 impl Base {
     pub(crate) fn new(config: &TablesConfig, path: &std::path::Path) -> Self {
-        let weigh = |_: &RecordId, stored: &Arc<Stored>| {
-            u32::try_from(CACHED_FIXED_BYTES + stored.order.len() + text_bytes(stored)).unwrap_or(u32::MAX)
-        };
         Self {
             readers: Pool::new(path, config.readers_max),
             apply_reader: Pool::new(path, 1),
-            cache: Cache::builder()
-                .max_capacity(config.cache_bytes_max)
-                .weigher(weigh)
-                .build_with_hasher(HashIds::default()),
+            cache: version_cache(config.cache_bytes_max),
             past: PastCache::new(config),
             undone: Undone::default(),
         }
@@ -375,6 +366,7 @@ mod tests {
     use zyflow_machine::command::{Author, TaskField};
     use zyflow_machine::event::{Fact, Provenance};
     use zyflow_machine::record::Kind;
+    use zyflow_machine::view::Stored;
 
     const FAMILY: Family = (Kind::Block, RecordId::ROOT);
 

@@ -25,13 +25,13 @@ use rusqlite::Connection;
 use zyflow_machine::id::{EventId, RecordId, Revision};
 use zyflow_machine::view::{Stored, is_gone};
 
+use super::cache::{VersionCache, bytes_of, version_cache};
 use super::codec::Codec;
 use super::config::TablesConfig;
-use super::entry::text_bytes;
 use super::error::TablesError;
 use super::hash::HashIds;
 use super::links::{Links, Walked};
-use super::overlay::{Base, CACHED_FIXED_BYTES, KnownPast};
+use super::overlay::{Base, KnownPast};
 use super::pool::Lease;
 use super::query::Found;
 use super::read;
@@ -44,7 +44,7 @@ const UNKNOWN_PART: usize = 16;
 /// What was read of the past of one database.
 pub(crate) struct PastCache {
     /// Versions, opened; mostly such as aren't the newest any more.
-    versions: Cache<EventId, Arc<Stored>, HashIds>,
+    versions: VersionCache<EventId>,
     /// What the newest ones replaced, in the order of the writer, which alone adds to them.
     pub(crate) links: RwLock<Links>,
     families: Cache<Key, Arc<PinnedFamily>, HashIds>,
@@ -85,13 +85,9 @@ struct Reading<'a> {
 
 impl PastCache {
     pub(crate) fn new(config: &TablesConfig) -> Self {
-        let weigh_version = |_: &EventId, stored: &Arc<Stored>| to_weight(bytes_of(stored));
         let weigh_family = |_: &Key, family: &Arc<PinnedFamily>| to_weight(family.bytes());
         Self {
-            versions: Cache::builder()
-                .max_capacity(config.past_versions_bytes_max)
-                .weigher(weigh_version)
-                .build_with_hasher(HashIds::default()),
+            versions: version_cache(config.past_versions_bytes_max),
             links: RwLock::new(Links::new(config.past_links_max)),
             // Whoever looks at a revision looks at it some times and then never again: how often says nothing.
             families: Cache::builder()
@@ -106,10 +102,6 @@ impl PastCache {
     pub(crate) fn keep(&self, replaced: &Arc<Stored>) {
         self.versions.insert(replaced.version, Arc::clone(replaced));
     }
-}
-
-fn bytes_of(stored: &Stored) -> usize {
-    CACHED_FIXED_BYTES + stored.order.len() + text_bytes(stored)
 }
 
 fn to_weight(bytes: usize) -> u32 {

@@ -45,13 +45,13 @@ const MIGRATIONS: &[&str] = &["
 /// How long SQLite waits for a lock: its own library's default.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Bytes of a page. Bodies of half a kibibyte fit it several times; smaller pages are dearer
+/// Bytes of a page in a new database. Bodies of half a kibibyte fit it several times; smaller pages are dearer
 /// (docs/decisions.md#4).
-const PAGE_BYTES: u32 = 4096;
+const PAGE_BYTES: u32 = 8192;
 
-/// Pages in the WAL after which a commit copies them into the database: 16 MiB, so that a page which changes often is copied
-/// once, and a copy takes some ten milliseconds, which the backlog hides.
-const WAL_PAGES_MAX: i32 = 4096;
+/// Pages in the WAL after which a commit copies them into the database: 1 MiB. The log's syncs wait behind those of a checkpoint, so a larger one
+/// shows in the time of writes (docs/decisions.md#4).
+const WAL_PAGES_MAX: i32 = 128;
 
 /// A WAL that grew past this, because a reader held it, is cut once it starts anew: 64 MiB.
 const WAL_BYTES_KEPT_MAX: u32 = 64 << 20;

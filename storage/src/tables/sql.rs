@@ -17,6 +17,7 @@ mod fill;
 mod growth;
 mod guard;
 mod pending;
+mod rests;
 mod schema;
 #[cfg(test)]
 mod tests;
@@ -162,7 +163,8 @@ impl TablesView {
         if script.len() > SCRIPT_BYTES_MAX {
             return Err(SqlError::Refused(format!("a script has at most {SCRIPT_BYTES_MAX} bytes: divide it")));
         }
-        let bounds = Bounds::new(limits, is_unwanted);
+        let bounds =
+            Bounds::new(limits, is_unwanted).resting(rests::Rests::where_needed(self.shared().applied.subscribe()));
         growth::check(script)?;
         let connection = open()?;
         let guard = Guard::new(&bounds);

@@ -32,6 +32,10 @@ use super::shared::{Applier, Shared};
 /// Records dropped from the overlay under one lock: some ten microseconds.
 const DROPPED_AT_ONCE: usize = 256;
 
+/// What a larger group replaces isn't kept among the past versions: at that rate they would be pushed out within seconds, for a sixth of this
+/// thread's time.
+const KEEPS_PAST_OPS_MAX: usize = 512;
+
 /// Where the answer to a job goes.
 pub(crate) type Reply<T> = SyncSender<Result<T, TablesError>>;
 
@@ -247,14 +251,17 @@ impl Writer {
             .write()
             .map_err(|_| TablesError::Poisoned)?
             .extend(rows().map(|row| (row.stored.version, row.previous)));
+        let keeps_past = group.size.ops <= KEEPS_PAST_OPS_MAX;
         let mut newest: BTreeMap<RecordId, &Arc<Stored>> = BTreeMap::new();
         for row in rows() {
-            if let Some(replaced) = newest.insert(row.id, &row.stored) {
+            if let Some(replaced) = newest.insert(row.id, &row.stored)
+                && keeps_past
+            {
                 base.past.keep(replaced);
             }
         }
         for (id, stored) in &newest {
-            if let Some(replaced) = base.cache.get(id) {
+            if keeps_past && let Some(replaced) = base.cache.peek(id) {
                 base.past.keep(&replaced);
             }
             base.cache.insert(*id, Arc::clone(stored));
@@ -286,7 +293,7 @@ impl Writer {
         let gone = self.purge.step(&mut self.connection)?;
         let base = self.shared.overlay()?.base();
         for id in gone {
-            base.cache.invalidate(&id);
+            base.cache.remove(&id);
         }
         Ok(())
     }

@@ -103,20 +103,21 @@ struct StoredFlight {
 }
 
 #[derive(Default)]
-struct Interner {
+struct Interner<'a> {
     blocks: Vec<Block>,
-    index: BTreeMap<(u8, String, String, String), u32>,
+    /// The text first: it is what tells blocks apart.
+    index: BTreeMap<(&'a str, &'a str, &'a str, u8), u32>,
 }
 
-impl Interner {
-    fn text(&mut self, text: &KnownText, by: By) -> StoredText {
+impl<'a> Interner<'a> {
+    fn text(&mut self, text: &'a KnownText, by: By) -> StoredText {
         let entries = text.blocks.iter().map(|known| (self.block(&known.block), known.id)).collect();
         StoredText { revision: text.revision, by: by.into(), entries }
     }
 
-    fn block(&mut self, block: &Block) -> u32 {
+    fn block(&mut self, block: &'a Block) -> u32 {
         let content = &block.content;
-        let key = (u8::from(block.kind), content.lead.clone(), content.mark.clone(), content.text.clone());
+        let key = (content.text.as_str(), content.mark.as_str(), content.lead.as_str(), u8::from(block.kind));
         let next =
             u32::try_from(self.blocks.len()).expect("invariant: texts are bounded to a few MiB, so are their blocks");
         *self.index.entry(key).or_insert_with(|| {

@@ -165,7 +165,8 @@ impl Memory for Store {
         let name = path.hash();
         let bytes = codec::encode(record, &*self.seal, &self.context(&name))
             .map_err(|source| StoreError::Format { file: self.dir.join(DATABASE), source })?;
-        self.run("INSERT OR REPLACE INTO records VALUES (?1, ?2)", (name, bytes))
+        // An update leaves the index and the row's place alone, and so writes fewer pages than a replacement.
+        self.run("INSERT INTO records VALUES (?1, ?2) ON CONFLICT DO UPDATE SET record = ?2", (name, bytes))
     }
 
     fn remove(&self, path: &FilePath) -> Result<(), StoreError> {

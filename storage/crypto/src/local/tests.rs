@@ -32,6 +32,18 @@ fn records_of_every_length_round_trip() {
 }
 
 #[test]
+fn records_that_are_sealed_together_have_a_nonce_and_a_context_each() {
+    let (key, places) = (key(), (0..100).collect::<Vec<u8>>());
+    let sealed = key.seal_each(&places, |place| ([*place], b"text".to_vec())).unwrap();
+    let mut headers = BTreeSet::new();
+    for (place, sealed) in places.iter().zip(sealed.map(Result::unwrap)) {
+        assert_eq!(key.open(&[*place], &sealed).unwrap(), b"text");
+        headers.insert(sealed[..HEADER_BYTES].to_vec());
+    }
+    assert_eq!(headers.len(), 100);
+}
+
+#[test]
 fn the_same_text_never_seals_to_the_same_bytes() {
     let key = key();
     let sealed: BTreeSet<Vec<u8>> = (0..100).map(|_| key.seal(b"", b"text").unwrap()).collect();

@@ -130,7 +130,7 @@ fn damaged_sessions_are_refused() {
 
     let with = |outcomes: Vec<(u64, Vec<u8>)>| {
         let damaged = Saved { last_used: Revision(2), highest: 7, floor: 3, chain: [0; 32], outcomes };
-        Session::restore(id, &format::encode(SESSION_FORMAT, &damaged))
+        Session::restore(&format::encode(SESSION_FORMAT, &damaged))
     };
     let told = format::encode_outcome(&outcome(2, 0));
     assert!(with(vec![(4, told.clone()), (7, told.clone())]).is_ok());
@@ -139,6 +139,6 @@ fn damaged_sessions_are_refused() {
     assert!(matches!(with(vec![(6, told.clone()), (5, told.clone())]), Err(FormatError::Inconsistent { .. })));
     assert!(matches!(with(vec![(5, [&told[..2], &[99]].concat())]), Err(FormatError::Malformed { .. })));
     for end in 0..bytes.len() {
-        assert!(Session::restore(id, &bytes[..end]).is_err(), "{end} bytes of {} were enough", bytes.len());
+        assert!(Session::restore(&bytes[..end]).is_err(), "{end} bytes of {} were enough", bytes.len());
     }
 }

@@ -39,7 +39,6 @@ fn slowly(view: &TablesView, tasks: &[RecordId]) -> Vec<Found> {
 
 fn past(node: &Node) -> Arc<Base> {
     let base = node.tables().shared.overlay().unwrap().base();
-    base.past.versions.run_pending_tasks();
     base.past.families.run_pending_tasks();
     base
 }
@@ -59,7 +58,7 @@ fn a_list_is_read_once_and_versions_serve_other_revisions_too() {
     let first = at(&node, 2).blocks(change).unwrap();
     let base = past(&node);
     // All of them were noted since.
-    assert_eq!((base.past.families.entry_count(), base.past.versions.entry_count()), (1, 40));
+    assert_eq!((base.past.families.entry_count(), base.past.versions.len()), (1, 40));
     let other = at(&node, 12).blocks(change).unwrap();
     let shared = first[10..].iter().zip(&other[10..]).all(|(one, other)| Arc::ptr_eq(&one.1, &other.1));
     assert!(shared, "the thirty that weren't noted between the two revisions are the same in memory");
@@ -123,7 +122,7 @@ fn what_memory_tells_no_more_is_read() {
         let base = past(&node);
         for revision in 2..=47 {
             for id in &tasks[..unknown] {
-                base.cache.invalidate(id);
+                base.cache.remove(id);
             }
             let view = at(&node, revision);
             let list = view.blocks(change).unwrap();
@@ -160,7 +159,7 @@ fn what_is_kept_is_bounded() {
         let view = at(&node, revision);
         assert_eq!(view.blocks(change).unwrap(), slowly(&view, &tasks), "at {revision}");
         let base = past(&node);
-        assert!(base.past.versions.weighted_size() <= 8 << 10, "at {revision}");
+        assert!(base.past.versions.weight() <= 8 << 10, "at {revision}");
         assert!(base.past.families.weighted_size() <= 100 << 10, "at {revision}");
     }
     let base = past(&node);

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use rusqlite::Connection;
 
+use super::rests::Rests;
 use super::{SqlError, SqlLimits};
 
 /// Steps of SQLite's machine between two looks at the clock: some microseconds, or 200 values of the largest size.
@@ -42,6 +43,7 @@ struct State {
     looked: Instant,
     /// What was passed first.
     over: Option<Over>,
+    rests: Option<Rests>,
 }
 
 /// What was passed.
@@ -60,8 +62,19 @@ impl Bounds {
             deadline: now + limits.time,
             memory_bytes: u64::try_from(limits.memory_bytes).unwrap_or(u64::MAX),
             is_unwanted: Arc::clone(is_unwanted),
-            state: Mutex::new(State { before: resident_bytes().unwrap_or(u64::MAX), looked: now, over: None }),
+            state: Mutex::new(State {
+                before: resident_bytes().unwrap_or(u64::MAX),
+                looked: now,
+                over: None,
+                rests: None,
+            }),
         }))
+    }
+
+    /// The script rests between its steps as `rests` say.
+    pub(super) fn resting(self, rests: Option<Rests>) -> Self {
+        self.0.state.lock().unwrap_or_else(PoisonError::into_inner).rests = rests;
+        self
     }
 
     /// What the process has now is no longer the script's: its tables are counted as they are filled.
@@ -113,6 +126,10 @@ impl Shared {
         let over = self.look_at_time(now);
         if over.is_some() {
             return over;
+        }
+        if let Some(rest) = state.rests.as_mut().and_then(|rests| rests.due(now)) {
+            // Nothing is waited for: the time itself is what others get.
+            std::thread::sleep(rest);
         }
         if now.saturating_duration_since(state.looked) < MEMORY_LOOK_INTERVAL {
             return None;

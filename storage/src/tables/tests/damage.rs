@@ -42,7 +42,7 @@ fn a_torn_page_is_found_after_an_unclean_stop() {
     let before = node.assert_digests_equal();
     node.tables().checkpoint().unwrap();
     node.kill();
-    let middle = std::fs::metadata(node.database()).unwrap().len() / 8192 * 4096;
+    let middle = std::fs::metadata(node.database()).unwrap().len() / 16_384 * 8192;
     overwrite(&node.database(), middle, &[0xa5; 4096]);
     // Only a clean stop, which this was not, would do without the check.
     assert_eq!(node.reopen().unwrap(), node.log.len());
