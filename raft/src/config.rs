@@ -107,6 +107,11 @@ impl ConsensusConfig {
         }
     }
 
+    /// How long after a heartbeat a follower votes for nobody else.
+    pub(crate) fn lease(&self) -> Duration {
+        self.election_timeout_max / 2
+    }
+
     /// The same for openraft.
     pub(crate) fn to_openraft(&self) -> Result<Arc<Config>, StartError> {
         if self.writes_in_flight == 0 {
@@ -115,7 +120,7 @@ impl ConsensusConfig {
         // openraft counts differently: a follower waits for the end of the lease, and then for a random time.
         //
         //   last heartbeat ---- lease ----|---- random: min .. lease ----> campaigns
-        let lease = self.election_timeout_max / 2;
+        let lease = self.lease();
         let random_min = self.election_timeout_min.saturating_sub(lease);
         let config = Config {
             cluster_name: self.cluster.clone(),

@@ -14,6 +14,7 @@
 
 pub(crate) mod barred;
 pub(crate) mod client;
+pub(crate) mod confirmations;
 pub(crate) mod distance;
 pub(crate) mod gate;
 pub(crate) mod outages;

@@ -42,6 +42,9 @@ pub(crate) use run::Proposer;
 pub const WRITES_IN_FLIGHT: usize = 2;
 /// Commands in one entry: a full one is applied in a few milliseconds, so that heartbeats get their turn.
 pub const COMMANDS_PER_ENTRY_MAX: usize = 1024;
+/// Records that the commands of one write may change before it takes no further one. It keeps writes short where commands are large, so that the
+/// queue moves evenly and its [`pace`] can be known.
+pub const CHANGES_PER_WRITE_MAX: usize = 1024;
 /// Entries in one write.
 pub const ENTRIES_PER_WRITE_MAX: usize = 4;
 /// Bytes of an entry before it is sealed, past which its commands are spread over more entries: 1 MiB.

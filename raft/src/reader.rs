@@ -10,6 +10,7 @@
 //! after the round's index was taken. The reads then wait, each for itself, until the index is applied here.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use openraft::ReadPolicy;
 use openraft::alias::WatchReceiverOf;
@@ -24,6 +25,7 @@ use zyflow_storage::types::{NodeId, TypeConfig};
 
 use crate::config::millis;
 use crate::error::{Reach, ReadError};
+use crate::network::confirmations::Sent;
 use crate::network::peers::Lane;
 use crate::network::proto;
 use crate::network::proto::barrier_reply::Result as Reply;
@@ -145,9 +147,16 @@ async fn round(shared: &Shared, asks: &mut Vec<Ask>) -> Round {
 async fn ask_quorum(shared: &Shared, lease: bool, deadline: Instant) -> Round {
     let mut policies = if lease { vec![ReadPolicy::LeaseRead] } else { Vec::new() };
     policies.push(ReadPolicy::ReadIndex);
+    let round = shared.peers.confirmations.begin_round();
     for policy in policies {
+        let by_lease = policy == ReadPolicy::LeaseRead;
         match timeout_at(deadline, shared.raft.get_read_linearizer(policy)).await {
-            Ok(Ok(linearizer)) => return Round::Index(linearizer.read_log_id().index()),
+            Ok(Ok(linearizer)) => {
+                let read = linearizer.read_log_id();
+                if is_confirmed(shared, read.log_id().leader_id.term, round, by_lease).await {
+                    return Round::Index(read.index());
+                }
+            }
             Ok(Err(RaftError::APIError(
                 LinearizableReadError::ForwardToLeader(_) | LinearizableReadError::QuorumNotEnough(_),
             ))) => {}
@@ -156,6 +165,19 @@ async fn ask_quorum(shared: &Shared, lease: bool, deadline: Instant) -> Round {
         }
     }
     Round::Again
+}
+
+/// Whether a majority follows this leader of `term`, by heartbeats of this `round` or within the lease; see [`crate::network::confirmations`].
+async fn is_confirmed(shared: &Shared, term: u64, round: u64, by_lease: bool) -> bool {
+    let members = Arc::clone(&shared.raft.server_metrics().borrow_watched().membership_config);
+    let lease = shared.config.lease();
+    let counts =
+        |sent: &Sent| sent.term == term && if by_lease { sent.at.elapsed() < lease } else { sent.round >= round };
+    let voters = members.membership().get_joint_config();
+    let confirmed = shared.peers.confirmations.by_majority(shared.config.node_id, voters, counts);
+    // A heartbeat may wait for the answer to the one before it.
+    let limit = if by_lease { Duration::ZERO } else { lease + shared.peers.distances.farthest(&shared.voters()) * 2 };
+    timeout(limit, confirmed).await.is_ok()
 }
 
 async fn ask_leader(shared: &Shared, node: NodeId, address: &str, lease: bool, deadline: Instant) -> Round {

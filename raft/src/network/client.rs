@@ -19,6 +19,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
     TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
+use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
@@ -42,6 +43,9 @@ const APPEND_ANSWER_DEADLINE: Duration = Duration::from_secs(3);
 /// client that is a wake-up and an answer more on every follower, just before the next entry comes. Followers apply so much later.
 const COMMIT_HELD: Duration = Duration::from_millis(1);
 
+/// How long heartbeats for reads share one stream. The next one passes the peer's gate anew, and goes to its newest address.
+const BEATS_SHARED: Duration = Duration::from_millis(100);
+
 /// Makes a [`Link`] for each thing that openraft wants from a peer.
 pub(crate) struct Links {
     pub(crate) peers: Arc<Peers>,
@@ -49,7 +53,15 @@ pub(crate) struct Links {
 
 impl Links {
     fn link(&self, target: NodeId, node: &NodeInfo, lane: Lane) -> Link {
-        Link { peers: Arc::clone(&self.peers), target, address: node.address.clone(), lane, is_silent: false }
+        Link {
+            peers: Arc::clone(&self.peers),
+            target,
+            address: node.address.clone(),
+            lane,
+            is_silent: false,
+            round: 0,
+            beats: None,
+        }
     }
 }
 
@@ -77,6 +89,9 @@ pub(crate) struct Link {
     lane: Lane,
     /// It left the last heartbeat unanswered.
     is_silent: bool,
+    /// The round of reads at the last heartbeat.
+    round: u64,
+    beats: Option<Beats>,
 }
 
 impl Link {
@@ -147,22 +162,65 @@ impl Link {
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         let Some(request) = input.into_future().await.0 else { return Ok(futures::stream::empty().boxed()) };
-        let flow = Arc::new(Flow::default());
         let messages = messages(&self.peers, self.ends(), &request);
-        flow.send(&self.peers, messages.len());
         let (peers, target, mut client) = (Arc::clone(&self.peers), self.target, self.client(self.lane));
         let vote = request.vote;
+        let sent = peers.confirmations.stamp(vote.leader_id.term);
+        let is_for_reads = std::mem::replace(&mut self.round, sent.round) != sent.round;
+        if let Some(old) = self.beats.take_if(|beats| beats.opened.elapsed() > BEATS_SHARED) {
+            old.close();
+        }
+        let open = self.beats.take();
         let calling = async move {
-            let opened = client.append(Request::new(futures::stream::iter(messages))).await;
-            let replies = opened.map_err(|status| unreachable(target, &status))?.into_inner();
-            Answers { peers, target, vote, replies, flow }.receive().await
+            let count = messages.len();
+            let mut beats = if let Some(open) = open {
+                for message in messages {
+                    // A stream that has ended says so with its answer.
+                    drop(open.more.send(message));
+                }
+                open
+            } else {
+                let (more, mut later) = mpsc::unbounded_channel();
+                if !is_for_reads {
+                    later.close();
+                }
+                let later = futures::stream::poll_fn(move |context| later.poll_recv(context));
+                let opened = client.append(Request::new(futures::stream::iter(messages).chain(later))).await;
+                let replies = opened.map_err(|status| unreachable(target, &status))?.into_inner();
+                let answers = Answers { peers: Arc::clone(&peers), target, vote, replies, flow: Arc::default() };
+                Beats { more, answers, opened: sent.at }
+            };
+            beats.answers.flow.send(&peers, count);
+            let answer = beats.answers.receive().await?;
+            if let Some(Ok(_) | Err(StreamAppendError::Conflict(_))) = answer {
+                peers.confirmations.hear(target, sent);
+            }
+            let goes_on = matches!(answer, Some(Ok(_))) && !beats.more.is_closed();
+            Ok((answer, goes_on.then_some(beats)))
         };
         let answer = self.call(least, calling).await;
         if std::mem::replace(&mut self.is_silent, answer.is_err()) && answer.is_ok() {
             self.peers.returned.notify_one();
         }
-        let answer = answer?.ok_or_else(|| NetworkError::from_string("the stream ended without an answer"));
+        let (answer, beats) = answer?;
+        self.beats = beats;
+        let answer = answer.ok_or_else(|| NetworkError::from_string("the stream ended without an answer"));
         Ok(futures::stream::iter([answer.map_err(RPCError::Network)]).boxed())
+    }
+}
+
+/// A stream of heartbeats that stays open, since each round of reads needs one. Every heartbeat on it has been answered.
+struct Beats {
+    more: mpsc::UnboundedSender<proto::AppendRequest>,
+    answers: Answers,
+    opened: Instant,
+}
+
+impl Beats {
+    /// Ends it in order: HTTP/2 gives up a connection on which too many streams are reset.
+    fn close(self) {
+        let mut replies = self.answers.replies;
+        tokio::spawn(async move { drop(timeout(ANSWER_MAX, replies.message()).await) });
     }
 }
 
@@ -344,7 +402,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
     }
 }
 
-/// The same requests in the same order; one without entries comes together with the next, if that follows soon.
+/// The requests in their order. One without entries waits a moment for the next, and is left out if that begins at the same place: it says the
+/// same and more, and its answer counts for both.
 fn held<S>(requests: S) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
@@ -354,6 +413,7 @@ where
         if taken[0].entries.is_empty()
             && let Ok(Some(next)) = timeout(COMMIT_HELD, requests.next()).await
         {
+            taken.retain(|news| news.prev_log_id != next.prev_log_id);
             taken.push(next);
         }
         Some((taken, requests))
@@ -461,10 +521,17 @@ mod tests {
         let entries = if is_news_alone { Vec::new() } else { vec![entry] };
         AppendEntriesRequest {
             vote: Vote::new_committed(1, 1),
-            prev_log_id: None,
+            prev_log_id: Some(log_id),
             entries,
             leader_commit: Some(log_id),
         }
+    }
+
+    #[tokio::test]
+    async fn news_that_the_next_request_repeats_is_left_out() {
+        let sent = [request(1, false), request(2, true), request(2, false), request(3, true)];
+        let entries = held(futures::stream::iter(sent)).map(|request| request.entries.len());
+        assert_eq!(entries.collect::<Vec<_>>().await, [1, 1, 0]);
     }
 
     #[tokio::test]

@@ -15,6 +15,7 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use tracing::{error, warn};
 use zyflow_storage::types::{NodeId, Vote};
 
+use super::confirmations::Confirmations;
 use super::distance::Distances;
 use super::gate;
 use super::outages::Outages;
@@ -74,6 +75,7 @@ pub(crate) struct Peers {
     pub(crate) own: NodeId,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) clocks: PeerClocks,
+    pub(crate) confirmations: Confirmations,
     pub(crate) levels: Levels,
     pub(crate) log_ends: LogEnds,
     log: Arc<dyn LogWatch>,
@@ -115,6 +117,7 @@ impl Peers {
             own,
             clock,
             clocks: PeerClocks::default(),
+            confirmations: Confirmations::default(),
             levels: Levels::default(),
             log_ends: LogEnds::default(),
             log,

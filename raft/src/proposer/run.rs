@@ -14,13 +14,17 @@ use openraft::raft::WriteResult;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tracing::{debug, error};
+use zyflow_machine::command::Body;
 use zyflow_machine::format;
 use zyflow_machine::id::ClusterTime;
 use zyflow_storage::types::TypeConfig;
 
 use super::batch::{SealedBatch, Sealer};
 use super::forward::{ForwardLink, fate_of, retry_or_lose};
-use super::{Answer, COMMANDS_PER_ENTRY_MAX, ENTRIES_PER_WRITE_MAX, PROPOSALS_WAITING_MAX, Proposal, RETRY_PAUSE};
+use super::{
+    Answer, CHANGES_PER_WRITE_MAX, COMMANDS_PER_ENTRY_MAX, ENTRIES_PER_WRITE_MAX, PROPOSALS_WAITING_MAX, Proposal,
+    RETRY_PAUSE,
+};
 use crate::error::{Fate, ProposeError};
 use crate::handover::HANDOVER_DEADLINE;
 use crate::shared::{Route, Shared, stopped};
@@ -163,7 +167,8 @@ impl Proposer {
         let now = Instant::now();
         for proposal in proposals {
             let patience = proposal.ticket.deadline.saturating_duration_since(now);
-            let refusal = self.shared.pace().refusal(self.waiting.len(), patience, now);
+            // The pace varies: a queue that is filled to the last moment has many answers come just too late.
+            let refusal = self.shared.pace().refusal(self.waiting.len(), patience * 3 / 4, now);
             match refusal {
                 None => self.waiting.push_back(proposal),
                 Some(overloaded) => proposal.ticket.answer(Answer::Error(overloaded)),
@@ -317,21 +322,37 @@ impl Proposer {
     fn seal_some(&mut self) -> Vec<SealedBatch> {
         let now = Instant::now();
         let stamped = ClusterTime(self.shared.peers.now_ms());
-        let mut batches = Vec::new();
-        while batches.len() < ENTRIES_PER_WRITE_MAX && !self.waiting.is_empty() {
+        let (mut batches, mut changes) = (Vec::new(), 0);
+        while batches.len() < ENTRIES_PER_WRITE_MAX && changes < CHANGES_PER_WRITE_MAX && !self.waiting.is_empty() {
             let count = self.waiting.len().min(COMMANDS_PER_ENTRY_MAX);
             let mut proposals = Vec::with_capacity(count);
-            for proposal in self.waiting.drain(..count) {
+            while proposals.len() < count
+                && changes < CHANGES_PER_WRITE_MAX
+                && let Some(proposal) = self.waiting.pop_front()
+            {
                 let patience = proposal.ticket.deadline.saturating_duration_since(now);
                 if let Some(overloaded) = self.shared.pace().refusal_of_late(patience, now) {
                     proposal.ticket.answer(Answer::Error(overloaded));
                 } else if !proposal.ticket.is_abandoned() && proposal.ticket.phase.submit() {
+                    changes += changes_in(&proposal.command.body);
                     proposals.push(proposal);
                 }
             }
             batches.extend(self.sealer.seal(proposals, stamped));
         }
         batches
+    }
+}
+
+/// How many records a command changes, as far as it shows that itself.
+#[expect(clippy::wildcard_enum_match_arm, reason = "an estimate")]
+fn changes_in(body: &Body) -> usize {
+    match body {
+        Body::Checked { body, .. } | Body::Expecting { body, .. } => changes_in(body),
+        Body::Group { bodies } => bodies.iter().map(changes_in).sum(),
+        Body::CreateChange { blocks, ops, .. } => 1 + blocks.len() + ops.len(),
+        Body::Edit { ops, .. } => ops.len(),
+        _ => 1,
     }
 }
 

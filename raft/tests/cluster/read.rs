@@ -6,7 +6,8 @@ use tokio::time::Instant;
 use zyflow_machine::id::Revision;
 use zyflow_raft::{Consistency, ReadError};
 
-use super::support::{Cluster, all, project, soon, steady};
+use super::support::fabric::Hold;
+use super::support::{Cluster, all, project, soon, steady, until};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_linearizable_read_on_a_slow_follower_sees_what_was_acknowledged() {
@@ -61,4 +62,45 @@ async fn a_revision_that_does_not_come_is_not_waited_for_for_ever() {
     let wanted = Consistency::AtLeast(Revision(1_000_000));
     let error = cluster.node(1).consensus().read_barrier(wanted, deadline).await.unwrap_err();
     assert!(matches!(error, ReadError::Behind { wanted: 1_000_000, .. }), "{error:?}");
+}
+
+/// As a leader finds them in its sockets after a pause.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn old_answers_do_not_make_a_replaced_leader_serve_a_read() {
+    for consistency in [Consistency::Linearizable, Consistency::Lease] {
+        let cluster = Cluster::start().await;
+        let (old, (first, second)) = (cluster.leader().await, cluster.followers().await);
+        let before = cluster.accept(old, project("before")).await;
+        cluster.settle().await;
+        let leader = cluster.node(old).consensus();
+        for follower in [first, second] {
+            cluster.fabric.hold(old, follower, Hold::Answers);
+            cluster.fabric.hold(follower, old, Hold::Both);
+        }
+        let proposer = leader.clone();
+        tokio::spawn(async move { proposer.propose(project("answered late"), soon()).await });
+        for follower in [first, second] {
+            until("the entry arrives", || (cluster.node(follower).status().last_log_index > before.0).then_some(()))
+                .await;
+            cluster.fabric.hold(old, follower, Hold::Both);
+        }
+        let written = cluster.accept(cluster.leader_without(&[old]).await, project("by the new leader")).await;
+
+        let mut read = std::pin::pin!(leader.read_barrier(consistency, Instant::now() + Duration::from_secs(1)));
+        let release = async {
+            until("the read begins", || (leader.counts().read_rounds > 0).then_some(())).await;
+            cluster.fabric.hold(old, first, Hold::Requests);
+            // The news of this commit sets out for the second follower after the read began.
+            drop(leader.tables().applied().wait_for(|applied| *applied > before).await);
+            cluster.fabric.hold(old, second, Hold::Requests);
+        };
+        let seen = tokio::select! {
+            seen = &mut read => seen,
+            () = release => read.await,
+        };
+        assert!(
+            !matches!(seen, Ok(seen) if seen < written),
+            "{consistency:?} sees {seen:?}, {written} was acknowledged"
+        );
+    }
 }

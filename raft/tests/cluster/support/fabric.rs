@@ -1,4 +1,4 @@
-//! The links between nodes: each direction can be cut and slowed. TLS stays inside.
+//! The links between nodes: each direction can be cut, slowed and held. TLS stays inside.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -21,6 +21,15 @@ const LINK_BYTES: usize = 1 << 20;
 struct Link {
     is_cut: bool,
     delay: Duration,
+    holds: Option<Hold>,
+}
+
+/// What a link keeps back without losing it.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Hold {
+    Requests,
+    Answers,
+    Both,
 }
 
 type Links = BTreeMap<(NodeId, NodeId), watch::Sender<Link>>;
@@ -48,6 +57,11 @@ impl Fabric {
     /// Slows what `from` and `to` say to each other on connections that `from` opened.
     pub fn slow(&self, from: NodeId, to: NodeId, delay: Duration) {
         self.link(from, to).send_modify(|link| link.delay = delay);
+    }
+
+    /// Keeps that back, and nothing else, on connections that `from` opened.
+    pub fn hold(&self, from: NodeId, to: NodeId, what: Hold) {
+        self.link(from, to).send_modify(|link| link.holds = Some(what));
     }
 
     fn both(&self, node: NodeId, others: &[NodeId], change: impl Fn(&mut Link)) {
@@ -91,8 +105,8 @@ impl Net for FabricNet {
             let (near, far) = tokio::io::duplex(LINK_BYTES);
             let (far_read, far_write) = tokio::io::split(far);
             let (remote_read, remote_write) = tokio::io::split(remote);
-            tokio::spawn(carry(far_read, remote_write, link.clone()));
-            tokio::spawn(carry(remote_read, far_write, link));
+            tokio::spawn(carry(far_read, remote_write, link.clone(), Hold::Requests));
+            tokio::spawn(carry(remote_read, far_write, link, Hold::Answers));
             let near: Box<dyn Io> = Box::new(near);
             Ok(near)
         })
@@ -104,9 +118,10 @@ async fn carry(
     mut from: impl AsyncRead + Unpin + Send + 'static,
     mut to: impl AsyncWrite + Unpin + Send + 'static,
     link: watch::Receiver<Link>,
+    carries: Hold,
 ) {
     let (tx, mut rx) = mpsc::unbounded_channel::<(Instant, Vec<u8>)>();
-    let mut cut = link.clone();
+    let (mut cut, mut held) = (link.clone(), link.clone());
     let reading = async {
         let mut buffer = vec![0; 64 << 10];
         while let Ok(count) = from.read(&mut buffer).await {
@@ -120,6 +135,7 @@ async fn carry(
     let writing = async {
         while let Some((at, bytes)) = rx.recv().await {
             tokio::time::sleep_until(at).await;
+            drop(held.wait_for(|link| link.holds.is_none_or(|held| held != carries && held != Hold::Both)).await);
             if to.write_all(&bytes).await.is_err() {
                 break;
             }
