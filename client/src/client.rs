@@ -11,13 +11,14 @@
 
 use crate::channel::{channel, in_process, status_error, was_sent};
 use crate::error::ClientError;
-use crate::pipeline::Pipeline;
+use crate::pipeline::{Pipeline, Slot};
 use crate::profile::Profile;
-use futures::stream::{FuturesUnordered, StreamExt as _};
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
+use std::pin::Pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::Poll;
 use std::time::Duration;
 use tokio::io::DuplexStream;
 use tokio::time::{Instant, sleep, sleep_until, timeout};
@@ -26,6 +27,7 @@ use tonic::{Request, Response, Status};
 use zyflow_api::convert::Call;
 use zyflow_api::v1::admin_client::AdminClient;
 use zyflow_api::v1::auth_client::AuthClient;
+use zyflow_api::v1::lookup_response::Result as LookedUp;
 use zyflow_api::v1::propose_response::Result as Decided;
 use zyflow_api::v1::query_client::QueryClient;
 use zyflow_api::v1::{self, ErrorCode, LeaderHint};
@@ -101,7 +103,14 @@ impl Node {
 
 struct Connection {
     channel: Channel,
-    pipeline: Mutex<Option<Arc<Pipeline>>>,
+    commands: Slot<v1::ProposeRequest>,
+    lookups: Slot<v1::LookupRequest>,
+}
+
+impl Connection {
+    fn new(channel: Channel) -> Self {
+        Self { channel, commands: Slot::new(), lookups: Slot::new() }
+    }
 }
 
 /// What was decided, and whether an earlier try may have been applied already.
@@ -137,9 +146,7 @@ impl Client {
     fn made(profile: &Profile, connections: NonZeroUsize, rests: bool) -> Result<Self, ClientError> {
         let connector = Connector::new(TlsMaterial::load(&profile.tls_files(), Some(&profile.cluster))?);
         let node = |address: &String| {
-            let connection = |_| {
-                channel(address, &connector, rests).map(|channel| Connection { channel, pipeline: Mutex::default() })
-            };
+            let connection = |_| channel(address, &connector, rests).map(Connection::new);
             let connections = (0..connections.get()).map(connection).collect::<Result<_, _>>()?;
             Ok(Node { address: address.clone(), connections, heard: Mutex::default() })
         };
@@ -162,7 +169,7 @@ impl Client {
     }
 
     fn of_one(cluster: &str, address: &str, channel: Channel) -> Self {
-        let connections = vec![Connection { channel, pipeline: Mutex::default() }];
+        let connections = vec![Connection::new(channel)];
         let nodes = vec![Node { address: address.to_owned(), connections, heard: Mutex::default() }];
         let (cluster, preferred) = (cluster.to_owned(), AtomicUsize::new(0));
         Self { shared: Arc::new(Shared { cluster, nodes, preferred, known: Mutex::default() }) }
@@ -195,17 +202,50 @@ impl Client {
     /// # Errors
     /// See [`ClientError`].
     pub async fn query(&self, request: v1::QueryRequest, within: Duration) -> Result<v1::QueryResponse, ClientError> {
-        let attempt = |node: usize, wait: Duration| {
+        let attempt = |node, wait| self.query_once(node, &request, wait);
+        self.until(within, Trying::Often, attempt).await.map(|(response, _)| response)
+    }
+
+    /// Asks one endpoint: for a task as it is now over the stream of lookups, where the node has that, and else by a call of its own.
+    async fn query_once(
+        &self,
+        node: usize,
+        request: &v1::QueryRequest,
+        wait: Duration,
+    ) -> Result<v1::QueryResponse, ClientError> {
+        if let v1::QueryRequest {
+            consistency,
+            at: None,
+            moment: None,
+            query: Some(v1::query_request::Query::Task(task)),
+        } = request
+        {
+            let Node { address, connections, .. } = &self.shared.nodes[node];
+            let lookups = connections[0].lookups.get(address, &connections[0].channel);
+            match lookups.call(v1::LookupRequest { call: 0, id: task.id, consistency: *consistency }).await {
+                Err(_) if lookups.is_unknown() => {}
+                answer => return self.looked_up(node, answer?),
+            }
+        }
+        // Boxed, as it is many times the size of a lookup.
+        let asking = Box::pin(async {
             let mut call = Request::new(request.clone());
             call.set_timeout(wait);
-            let channel = self.channel(node, 0);
-            async move { QueryClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).query(call).await }
-        };
-        let unary = |node, wait| {
-            let asking = attempt(node, wait);
-            async move { self.answered(node, asking.await) }
-        };
-        self.until(within, Trying::Often, unary).await.map(|(response, _)| response)
+            QueryClient::new(self.channel(node, 0)).max_decoding_message_size(MESSAGE_BYTES_MAX).query(call).await
+        });
+        self.answered(node, asking.await)
+    }
+
+    fn looked_up(&self, node: usize, response: v1::LookupResponse) -> Result<v1::QueryResponse, ClientError> {
+        self.shared.nodes[node].hear();
+        let address = self.address(node);
+        match response.result {
+            Some(LookedUp::Found(found)) => Ok(found),
+            Some(LookedUp::Error(error)) => {
+                Err(ClientError::Service { address: address.to_owned(), error: error.into() })
+            }
+            None => Err(ClientError::convert(address, &zyflow_api::ConvertError::Missing { field: "result" })),
+        }
     }
 
     /// Runs a script of SQL against the state; tried on one endpoint after the other until one has begun to run it, or `within` is over.
@@ -363,7 +403,7 @@ impl Client {
         let end = Instant::now() + within;
         let (mut last, mut may_apply, mut backoff) = (None, false, BACKOFF_MIN);
         if trying != Trying::Often && self.shared.nodes.len() > 1 {
-            self.prefer_whoever_answers(within).await;
+            Box::pin(self.prefer_whoever_answers(within)).await;
         }
         loop {
             let left = end.saturating_duration_since(Instant::now());
@@ -428,13 +468,13 @@ impl Client {
     {
         let end = Instant::now() + wait;
         let count = self.shared.nodes.len();
-        let asked = |node: usize, trying: Fut| async move { (node, trying.await) };
-        let mut tries = FuturesUnordered::from_iter([asked(first, attempt(first, wait))]);
+        let mut tries = vec![(first, Box::pin(attempt(first, wait)))];
         let (mut newest, mut since) = (first, Instant::now());
         loop {
             let heard = self.shared.nodes[newest].heard().map_or(since, |heard| heard.max(since));
             tokio::select! {
-                Some((node, result)) = tries.next() => match result {
+                biased;
+                (node, result) = first_done(&mut tries) => match result {
                     Ok(answer) => {
                         if node != first {
                             self.shared.preferred.store(node, Ordering::Relaxed);
@@ -450,7 +490,7 @@ impl Client {
                     if is_silent {
                         *others += 1;
                         (newest, since) = ((first + *others) % count, Instant::now());
-                        tries.push(asked(newest, attempt(newest, end.saturating_duration_since(since))));
+                        tries.push((newest, Box::pin(attempt(newest, end.saturating_duration_since(since)))));
                     }
                 }
             }
@@ -487,16 +527,10 @@ impl Client {
     }
 
     /// The open stream of a connection; a broken one is replaced.
-    fn pipeline(&self, node: usize, slot: usize) -> Arc<Pipeline> {
+    fn pipeline(&self, node: usize, slot: usize) -> Arc<Pipeline<v1::ProposeRequest>> {
         let node = &self.shared.nodes[node];
         let connection = &node.connections[slot % node.connections.len()];
-        let mut current = locked(&connection.pipeline);
-        if let Some(open) = current.as_ref().filter(|pipeline| !pipeline.has_ended()) {
-            return Arc::clone(open);
-        }
-        let opened = Arc::new(Pipeline::open(&node.address, connection.channel.clone()));
-        *current = Some(Arc::clone(&opened));
-        opened
+        connection.commands.get(&node.address, &connection.channel)
     }
 
     /// After an error of `node`: to the leader that it named, else to the next endpoint.
@@ -525,6 +559,18 @@ impl Client {
         // A lost race means that another caller has chosen: its choice is as good.
         let _ = self.shared.preferred.compare_exchange(from, next, Ordering::Relaxed, Ordering::Relaxed);
     }
+}
+
+/// Takes out the try that ends first. There is nearly always just one, for which a `FuturesUnordered` costs more than the call.
+fn first_done<F: Future>(tries: &mut Vec<(usize, Pin<Box<F>>)>) -> impl Future<Output = (usize, F::Output)> {
+    std::future::poll_fn(|context| {
+        for at in 0..tries.len() {
+            if let Poll::Ready(result) = tries[at].1.as_mut().poll(context) {
+                return Poll::Ready((tries.remove(at).0, result));
+            }
+        }
+        Poll::Pending
+    })
 }
 
 /// The script shall be told to end before we stop waiting.

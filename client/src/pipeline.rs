@@ -1,4 +1,4 @@
-//! One bidirectional Propose stream that many callers share.
+//! One bidirectional stream, of commands or of lookups, that many callers share.
 //!
 //! ```text
 //!   callers --send--> [outgoing] --HTTP/2 stream--> node
@@ -20,11 +20,12 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
-use tonic::Status;
 use tonic::transport::Channel;
+use tonic::{Code, Request, Response, Status, Streaming};
 use zyflow_api::MESSAGE_BYTES_MAX;
+use zyflow_api::v1::lookup_client::LookupClient;
 use zyflow_api::v1::propose_client::ProposeClient;
-use zyflow_api::v1::{ProposeRequest, ProposeResponse};
+use zyflow_api::v1::{LookupRequest, LookupResponse, ProposeRequest, ProposeResponse};
 
 /// Most outstanding calls on one stream; more callers wait. Well above what keeps a leader's batches full.
 const OUTSTANDING_CALLS_MAX: usize = 4096;
@@ -32,28 +33,97 @@ const OUTSTANDING_CALLS_MAX: usize = 4096;
 /// Requests that may wait for the stream to take them.
 const OUTGOING_MAX: usize = 1024;
 
+/// A request that goes over such a stream.
+pub(crate) trait Piped: Sized + Send + 'static {
+    type Answer: Send + 'static;
+
+    /// Whether nodes of older releases lack the stream.
+    const IS_NEWER: bool = false;
+
+    /// With the number that its answer repeats.
+    fn numbered(self, call: u64) -> Self;
+
+    fn number_of(answer: &Self::Answer) -> u64;
+
+    fn open(
+        channel: Channel,
+        requests: Request<ReceiverStream<Self>>,
+    ) -> impl Future<Output = Opened<Self::Answer>> + Send;
+}
+
+type Opened<A> = Result<Response<Streaming<A>>, Status>;
+
+impl Piped for ProposeRequest {
+    type Answer = ProposeResponse;
+
+    fn numbered(self, call: u64) -> Self {
+        Self { call, ..self }
+    }
+
+    fn number_of(answer: &ProposeResponse) -> u64 {
+        answer.call
+    }
+
+    async fn open(channel: Channel, requests: Request<ReceiverStream<Self>>) -> Opened<ProposeResponse> {
+        ProposeClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).propose(requests).await
+    }
+}
+
+impl Piped for LookupRequest {
+    type Answer = LookupResponse;
+
+    const IS_NEWER: bool = true;
+
+    fn numbered(self, call: u64) -> Self {
+        Self { call, ..self }
+    }
+
+    fn number_of(answer: &LookupResponse) -> u64 {
+        answer.call
+    }
+
+    async fn open(channel: Channel, requests: Request<ReceiverStream<Self>>) -> Opened<LookupResponse> {
+        LookupClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX).tasks(requests).await
+    }
+}
+
+/// The place of a connection's stream, which is opened when it is first needed.
+pub(crate) struct Slot<Q: Piped>(Mutex<Option<Arc<Pipeline<Q>>>>);
+
+impl<Q: Piped> Slot<Q> {
+    pub(crate) fn new() -> Self {
+        Self(Mutex::default())
+    }
+
+    /// The open stream; a broken one is replaced, unless the node knows no such call.
+    pub(crate) fn get(&self, address: &str, channel: &Channel) -> Arc<Pipeline<Q>> {
+        let mut current = locked(&self.0);
+        current.take_if(|pipeline| pipeline.has_ended() && !pipeline.is_unknown());
+        Arc::clone(current.get_or_insert_with(|| Arc::new(Pipeline::open(address, channel.clone()))))
+    }
+}
+
 /// A stream to one node.
-pub(crate) struct Pipeline {
+pub(crate) struct Pipeline<Q: Piped> {
     address: String,
-    outgoing: mpsc::Sender<ProposeRequest>,
-    waiting: Arc<Mutex<Waiting>>,
+    outgoing: mpsc::Sender<Q>,
+    waiting: Arc<Mutex<Waiting<Q::Answer>>>,
     next_call: AtomicU64,
     outstanding: Semaphore,
     reader: JoinHandle<()>,
 }
 
-#[derive(Default)]
-struct Waiting {
-    calls: BTreeMap<u64, oneshot::Sender<ProposeResponse>>,
+struct Waiting<A> {
+    calls: BTreeMap<u64, oneshot::Sender<A>>,
     /// Why the stream has ended, once it has.
     ended: Option<Status>,
 }
 
-impl Pipeline {
+impl<Q: Piped> Pipeline<Q> {
     /// Opens a stream; a failure to do so is told to the first callers.
-    pub(crate) fn open(address: &str, channel: Channel) -> Self {
+    fn open(address: &str, channel: Channel) -> Self {
         let (outgoing, requests) = mpsc::channel(OUTGOING_MAX);
-        let waiting = Arc::new(Mutex::new(Waiting::default()));
+        let waiting = Arc::new(Mutex::new(Waiting { calls: BTreeMap::new(), ended: None }));
         let reader = tokio::spawn(read(channel, requests, Arc::clone(&waiting)));
         Self {
             address: address.to_owned(),
@@ -66,8 +136,13 @@ impl Pipeline {
     }
 
     /// Whether every further call would fail.
-    pub(crate) fn has_ended(&self) -> bool {
+    fn has_ended(&self) -> bool {
         locked(&self.waiting).ended.is_some()
+    }
+
+    /// Whether the node is of a release that has no such stream.
+    pub(crate) fn is_unknown(&self) -> bool {
+        Q::IS_NEWER && locked(&self.waiting).ended.as_ref().is_some_and(|status| status.code() == Code::Unimplemented)
     }
 
     /// Whether there was no connection to open the stream on, so that nothing was sent.
@@ -76,21 +151,21 @@ impl Pipeline {
     }
 
     /// Sends one request (its `call` is set here) and waits for the answer.
-    pub(crate) async fn call(&self, mut request: ProposeRequest) -> Result<ProposeResponse, ClientError> {
+    pub(crate) async fn call(&self, request: Q) -> Result<Q::Answer, ClientError> {
         let _permit = self.outstanding.acquire().await.expect("invariant: this semaphore is never closed");
-        request.call = self.next_call.fetch_add(1, Ordering::Relaxed);
+        let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
         let _entry = {
             let mut waiting = locked(&self.waiting);
             if let Some(status) = &waiting.ended {
                 return Err(status_error(&self.address, status));
             }
-            waiting.calls.insert(request.call, answer);
-            Entry { waiting: &self.waiting, call: request.call }
+            waiting.calls.insert(call, answer);
+            Entry { waiting: &self.waiting, call }
         };
         // A stream that has ended drops its receiver, then says why; the oneshot tells when.
-        let is_sent = self.outgoing.send(request).await.is_ok();
-        if is_sent && let Ok(response) = answered.await {
+        drop(self.outgoing.send(request.numbered(call)).await);
+        if let Ok(response) = answered.await {
             return Ok(response);
         }
         let ended = locked(&self.waiting).ended.clone();
@@ -99,30 +174,30 @@ impl Pipeline {
     }
 }
 
-impl Drop for Pipeline {
+impl<Q: Piped> Drop for Pipeline<Q> {
     fn drop(&mut self) {
         self.reader.abort();
     }
 }
 
 /// Takes a call out of the table when its caller is gone.
-struct Entry<'a> {
-    waiting: &'a Mutex<Waiting>,
+struct Entry<'a, A> {
+    waiting: &'a Mutex<Waiting<A>>,
     call: u64,
 }
 
-impl Drop for Entry<'_> {
+impl<A> Drop for Entry<'_, A> {
     fn drop(&mut self) {
         locked(self.waiting).calls.remove(&self.call);
     }
 }
 
-/// The table is a map whose every step leaves it whole, so a panic elsewhere doesn't spoil it.
-fn locked(waiting: &Mutex<Waiting>) -> MutexGuard<'_, Waiting> {
-    waiting.lock().unwrap_or_else(PoisonError::into_inner)
+/// Every step leaves the table and the slot whole, so a panic elsewhere doesn't spoil them.
+fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-async fn read(channel: Channel, requests: mpsc::Receiver<ProposeRequest>, waiting: Arc<Mutex<Waiting>>) {
+async fn read<Q: Piped>(channel: Channel, requests: mpsc::Receiver<Q>, waiting: Arc<Mutex<Waiting<Q::Answer>>>) {
     let status = answers(channel, requests, &waiting).await;
     let mut waiting = locked(&waiting);
     waiting.ended = Some(status);
@@ -130,21 +205,24 @@ async fn read(channel: Channel, requests: mpsc::Receiver<ProposeRequest>, waitin
 }
 
 /// Hands out answers until the stream ends, and says why it did.
-async fn answers(channel: Channel, requests: mpsc::Receiver<ProposeRequest>, waiting: &Mutex<Waiting>) -> Status {
-    let mut client = ProposeClient::new(channel).max_decoding_message_size(MESSAGE_BYTES_MAX);
-    let mut call = tonic::Request::new(ReceiverStream::new(requests));
+async fn answers<Q: Piped>(
+    channel: Channel,
+    requests: mpsc::Receiver<Q>,
+    waiting: &Mutex<Waiting<Q::Answer>>,
+) -> Status {
+    let mut call = Request::new(ReceiverStream::new(requests));
     // How a script or a CI job that is traced hands its span to the programs that it starts.
     if let Some(parent) = std::env::var("TRACEPARENT").ok().and_then(|parent| parent.parse().ok()) {
         call.metadata_mut().insert("traceparent", parent);
     }
-    let mut stream = match client.propose(call).await {
+    let mut stream = match Q::open(channel, call).await {
         Ok(response) => response.into_inner(),
         Err(status) => return status,
     };
     loop {
         match stream.message().await {
             Ok(Some(response)) => {
-                let caller = locked(waiting).calls.remove(&response.call);
+                let caller = locked(waiting).calls.remove(&Q::number_of(&response));
                 // A caller that has given up is no longer in the table, or has dropped its end: nobody to tell.
                 if let Some(caller) = caller {
                     drop(caller.send(response));

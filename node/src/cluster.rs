@@ -14,7 +14,7 @@ use zyflow_machine::command::{Author, Body, Command};
 use zyflow_machine::forget::Texts;
 use zyflow_machine::id::{ClusterTime, RecordId, RequestId, Revision};
 use zyflow_machine::outcome::Outcome;
-use zyflow_machine::record::{Project, Record, TaskFields};
+use zyflow_machine::record::{Kind, Project, Record, TaskFields};
 use zyflow_machine::view::{Stored, View};
 use zyflow_raft::Consensus;
 use zyflow_spec::Known;
@@ -40,6 +40,8 @@ pub struct NodeCluster {
     tables: Tables,
     owner: Option<Asker>,
     touched: Mutex<TouchedLog>,
+    /// The one that the checkout found last.
+    project: Mutex<Option<RecordId>>,
 }
 
 impl NodeCluster {
@@ -48,7 +50,7 @@ impl NodeCluster {
     pub fn new(rights: Rights, owner: Option<Asker>) -> Self {
         let (consensus, tables) = (rights.consensus().clone(), rights.tables().clone());
         let touched = Mutex::new(TouchedLog::new(&tables));
-        Self { rights, consensus, tables, owner, touched }
+        Self { rights, consensus, tables, owner, touched, project: Mutex::default() }
     }
 
     /// The tables, as long as what they hold is believed: all that a checkout writes into files comes out of here, so on a node that is out of
@@ -112,6 +114,7 @@ impl Cluster for NodeCluster {
     fn project(&self, name: &str) -> Result<Option<(RecordId, Project)>, ClusterError> {
         let view = self.tables()?.view(None).map_err(read_error)?;
         let found = view.project_named(name).map_err(read_error)?;
+        *self.project.lock().unwrap_or_else(PoisonError::into_inner) = found.as_ref().map(|(id, _)| *id);
         Ok(found.and_then(|(id, stored)| match &stored.record {
             Some(Record::Project(project)) => Some((id, project.clone())),
             _ => None,
@@ -183,6 +186,13 @@ impl Cluster for NodeCluster {
 
     fn touched(&self, since: Revision) -> Touched {
         // A poisoned lock means that a holder panicked; the log is then only a hint that may lack its newest entries.
-        self.touched.lock().unwrap_or_else(PoisonError::into_inner).since(since)
+        let mut touched = self.touched.lock().unwrap_or_else(PoisonError::into_inner).since(since);
+        let own = *self.project.lock().unwrap_or_else(PoisonError::into_inner);
+        // A checkout takes a change that it doesn't know for a new one, and lists its whole project again.
+        if let (Touched::Changes { changes, .. }, Some(own), Ok(view)) = (&mut touched, own, self.tables.view(None)) {
+            let is_foreign = |stored: Arc<Stored>| stored.kind == Kind::Change && stored.parent != own;
+            changes.retain(|id| !view.get(*id).is_ok_and(|stored| stored.is_some_and(is_foreign)));
+        }
+        touched
     }
 }

@@ -38,6 +38,9 @@ pub(crate) const PIECE_BYTES_MAX: usize = 64 * 1024;
 /// Changes of which it is remembered in which project they are: some dozen bytes each.
 const KNOWN_MAX: usize = 100_000;
 
+/// While nobody follows, this thread wakes at most so often, and not for each entry. The bus holds many times as much.
+const UNFOLLOWED_REST: Duration = Duration::from_millis(20);
+
 /// How often it is looked whether this node still hears of a majority.
 const LISTEN_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -121,6 +124,9 @@ impl Feeds {
                     }
                     let now = *applied.borrow_and_update();
                     heard.up_to(now);
+                    if self.open().is_empty() {
+                        tokio::time::sleep(UNFOLLOWED_REST).await;
+                    }
                 }
                 _ = listen.tick() => self.look_at_quorum(&mut quorum_seen),
                 // An error means that the sender is gone, which is a stop too.

@@ -266,18 +266,25 @@ impl Metrics {
 pub(crate) struct Timed {
     time: Option<&'static Histogram>,
     since: Instant,
+    count: usize,
 }
 
 impl Timed {
     fn new(time: Option<&'static Histogram>) -> Self {
-        Self { time, since: Instant::now() }
+        Self { time, since: Instant::now(), count: 1 }
+    }
+
+    /// It stands for so many that take the same time.
+    pub(crate) fn times(mut self, count: usize) -> Self {
+        self.count = count;
+        self
     }
 }
 
 impl Drop for Timed {
     fn drop(&mut self) {
         if let Some(time) = self.time {
-            time.record(self.since.elapsed());
+            time.record_many(self.since.elapsed(), self.count);
         }
     }
 }

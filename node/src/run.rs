@@ -474,7 +474,8 @@ async fn serve_api(
 ) {
     use zyflow_api::MESSAGE_BYTES_MAX;
     use zyflow_api::v1::{
-        admin_server, auth_server, backup_server, propose_server, query_server, replay_server, watch_server,
+        admin_server, auth_server, backup_server, lookup_server, propose_server, query_server, replay_server,
+        watch_server,
     };
     let propose = propose_server::ProposeServer::new(ProposeService::new(rights.clone()));
     let watch = watch_server::WatchServer::new(WatchService::new(rights.clone(), stopped.clone()));
@@ -488,6 +489,7 @@ async fn serve_api(
         .max_concurrent_streams(4_096)
         .layer(layer_fn(move |inner| Guarded::new(inner, rights.clone())))
         .add_service(propose.max_decoding_message_size(MESSAGE_BYTES_MAX))
+        .add_service(lookup_server::LookupServer::new(query.clone()))
         .add_service(QueryWire::new(query))
         .add_service(watch)
         .add_service(sync)

@@ -4,7 +4,7 @@
 //! something was missed: the bus dropped what was too old, or a snapshot was installed, which is on no bus. Then what lies before is
 //! unknown, and the checkout looks at everything.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use tokio::sync::broadcast::error::TryRecvError;
@@ -18,6 +18,9 @@ use zyflow_storage::tables::{Change, Row, Tables};
 /// Revisions whose touched changes are remembered; a checkout that is further behind looks at every document.
 const TOUCHED_REVISIONS_MAX: usize = 4_096;
 
+/// A revision, the leader's clock, and the changes that it touched, each with whether its text may be another.
+type Entry = (Revision, ClusterTime, BTreeMap<RecordId, bool>);
+
 /// See the module.
 pub(crate) struct TouchedLog {
     bus: broadcast::Receiver<Arc<Change>>,
@@ -26,8 +29,7 @@ pub(crate) struct TouchedLog {
     from: Revision,
     /// Up to this one.
     up_to: Revision,
-    /// With the leader's clock.
-    entries: Vec<(Revision, ClusterTime, BTreeSet<RecordId>)>,
+    entries: VecDeque<Entry>,
 }
 
 impl TouchedLog {
@@ -40,7 +42,7 @@ impl TouchedLog {
 
     fn heard(bus: broadcast::Receiver<Arc<Change>>, applied: watch::Receiver<Revision>) -> Self {
         let from = *applied.borrow();
-        Self { bus, applied, from, up_to: from, entries: Vec::new() }
+        Self { bus, applied, from, up_to: from, entries: VecDeque::new() }
     }
 
     /// What was touched after `since`.
@@ -49,14 +51,19 @@ impl TouchedLog {
         if since < self.from {
             return Touched::Unknown;
         }
-        let newer = self.entries.iter().filter(|(revision, ..)| *revision > since);
-        Touched::Changes { up_to: self.up_to, changes: newer.flat_map(|(.., changes)| changes.clone()).collect() }
+        Touched::Changes {
+            up_to: self.up_to,
+            changes: self.after(since).flat_map(|(.., changes)| changes.keys()).copied().collect(),
+        }
     }
 
-    /// The revisions after `since` that touched a change, and when the leader had each, as far as is remembered.
+    fn after(&self, since: Revision) -> impl Iterator<Item = &Entry> {
+        self.entries.range(self.entries.partition_point(|(revision, ..)| *revision <= since)..)
+    }
+
+    /// The revisions after `since` that touched the text of a change, and when the leader had each, as far as is remembered.
     pub(crate) fn of_change(&self, change: RecordId, since: Revision) -> impl Iterator<Item = (Revision, ClusterTime)> {
-        let newer =
-            self.entries.iter().filter(move |(revision, _, changes)| *revision > since && changes.contains(&change));
+        let newer = self.after(since).filter(move |(.., changes)| changes.get(&change) == Some(&true));
         newer.map(|(revision, time, _)| (*revision, *time))
     }
 
@@ -90,9 +97,16 @@ impl TouchedLog {
             self.begin_anew(before);
         }
         self.up_to = change.revision;
-        let touched: BTreeSet<RecordId> = change.rows.iter().filter_map(|row| touched_by(row)).collect();
+        let mut touched = BTreeMap::new();
+        for row in &change.rows {
+            if let Some(id) = touched_by(row) {
+                let is_state_alone =
+                    matches!(row.fact, Fact::TaskSet { mark: None, .. } | Fact::Claimed { .. } | Fact::Released);
+                *touched.entry(id).or_insert(false) |= !is_state_alone;
+            }
+        }
         if let Some(row) = change.rows.first().filter(|_| !touched.is_empty()) {
-            self.entries.push((change.revision, row.provenance.time, touched));
+            self.entries.push_back((change.revision, row.provenance.time, touched));
         }
     }
 
@@ -179,6 +193,15 @@ mod tests {
         assert_eq!(known(&mut log, 9), None);
         assert_eq!(known(&mut log, 10), Some((13, vec![document(11), document(13)])));
         assert_eq!(known(&mut log, 11), Some((13, vec![document(13)])));
+    }
+
+    /// Or the next write of the file would seem to have taken all the time since.
+    #[test]
+    fn no_file_waits_to_be_written_for_a_note() {
+        let (bus, mut log) = Bus::new();
+        bus.apply(11, true);
+        assert_eq!(known(&mut log, 10), Some((11, vec![document(11)])));
+        assert_eq!(log.of_change(document(11), Revision(10)).count(), 0);
     }
 
     #[test]

@@ -49,12 +49,13 @@ const fn call(path: &'static str, takes: Takes, what: &'static str) -> Call {
 }
 
 /// Every call that anybody may make.
-pub const CALLS: [Call; 45] = [
+pub const CALLS: [Call; 46] = [
     call("/zyflow.v1.Propose/Propose", Takes::Known, "change anything"),
     call("/zyflow.v1.Propose/ProposeOne", Takes::Known, "change anything"),
     call("/zyflow.v1.Query/Query", Takes::Sight, "read"),
     call("/zyflow.v1.Query/Export", Takes::Sight, "export"),
     call("/zyflow.v1.Query/Sql", Takes::Sight, "read"),
+    call("/zyflow.v1.Lookup/Tasks", Takes::Sight, "read"),
     call("/zyflow.v1.Watch/Watch", Takes::Sight, "read"),
     call("/zyflow.v1.Sync/Follow", Takes::Sight, "read"),
     call("/zyflow.v1.Replay/Replay", Takes::Cluster(Role::Reader), "replay the history"),

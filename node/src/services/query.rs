@@ -2,6 +2,7 @@
 
 mod find;
 mod history;
+mod lookup;
 mod reads;
 #[cfg(test)]
 mod tests;
@@ -305,10 +306,18 @@ impl Reader<'_> {
 
     fn names(&self, change: RecordId) -> Result<Option<Names>, ApiError> {
         let stored = self.view.get(change).map_err(|error| tables_error(&error))?;
-        let Some(Record::Change(change)) = stored.and_then(|stored| stored.record.clone()) else { return Ok(None) };
+        let Some(Record::Change(change)) = stored.as_ref().and_then(|stored| stored.record.as_ref()) else {
+            return Ok(None);
+        };
         let stored = self.view.get(change.project).map_err(|error| tables_error(&error))?;
-        let Some(Record::Project(project)) = stored.and_then(|stored| stored.record.clone()) else { return Ok(None) };
-        Ok(Some(Names { project: change.project, project_name: project.name, change_path: change.path }))
+        let Some(Record::Project(project)) = stored.as_ref().and_then(|stored| stored.record.as_ref()) else {
+            return Ok(None);
+        };
+        Ok(Some(Names {
+            project: change.project,
+            project_name: project.name.clone(),
+            change_path: change.path.clone(),
+        }))
     }
 
     fn history(&self, query: &query_request::TaskHistory) -> Result<v1::History, ApiError> {
