@@ -94,6 +94,9 @@ struct TestArgs {
     /// Operations per second; each editor saves at most once a second.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     rate: u32,
+    /// Clients stay with the node that answers, as with a usual profile. Without it each keeps asking its own, which finds more stale reads.
+    #[arg(long)]
+    failover: bool,
     /// Decides what is left to chance.
     #[arg(long, default_value_t = 1)]
     seed: u64,
@@ -361,6 +364,7 @@ fn plan(test: &TestArgs, faults: &[Fault]) -> anyhow::Result<Plan> {
         agents: usize::try_from(test.agents)?,
         workloads,
         rate: test.rate,
+        failover: test.failover,
         seconds: test.seconds,
         schedule,
     })

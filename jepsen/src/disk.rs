@@ -158,7 +158,9 @@ impl LoopDisk {
 
 impl Drop for LoopDisk {
     fn drop(&mut self) {
-        if !command("umount", &["-l".as_ref(), &self.mount_point]) {
+        if !command("umount", &["-l".as_ref(), &self.mount_point])
+            && command("mountpoint", &["-q".as_ref(), &self.mount_point])
+        {
             eprintln!("{} could not be unmounted", self.mount_point.display());
         }
     }

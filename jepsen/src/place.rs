@@ -39,6 +39,8 @@ pub struct Load {
     pub workloads: Vec<Workload>,
     /// Operations per second, of all workloads together.
     pub rate: u32,
+    /// Whether every client knows all nodes and stays with the one that answers.
+    pub failover: bool,
     /// For how long.
     pub span: Duration,
     /// Decides what they choose.
@@ -92,6 +94,7 @@ impl Place {
             people: self.people()?,
             workloads: load.workloads,
             rate: load.rate,
+            failover: load.failover,
             span: load.span,
             seed: load.seed,
             processes: AtomicU64::new(0),

@@ -45,6 +45,9 @@ pub struct Plan {
     pub workloads: Vec<Workload>,
     /// Operations per second, of all workloads together.
     pub rate: u32,
+    /// Whether every client knows all nodes and stays with the one that answers.
+    #[serde(default)]
+    pub failover: bool,
     /// For how long, in seconds.
     pub seconds: u64,
     /// What is done to the nodes.
@@ -212,6 +215,7 @@ async fn work(plan: &Plan, place: &mut Place, recorder: &Recorder) -> anyhow::Re
         name: format!("jepsen-{}", new_name()),
         workloads: plan.workloads.clone(),
         rate: plan.rate,
+        failover: plan.failover,
         span,
         seed: plan.schedule.seed,
     };

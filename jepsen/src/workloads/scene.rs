@@ -58,6 +58,8 @@ pub struct Scene {
     pub workloads: Vec<Workload>,
     /// Operations per second, of all workloads together.
     pub rate: u32,
+    /// Whether every client knows all nodes and stays with the one that answers.
+    pub failover: bool,
     /// How long they work.
     pub span: Duration,
     /// Decides what the workers choose.

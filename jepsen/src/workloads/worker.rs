@@ -118,10 +118,10 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    /// The `slot`-th of `count` workers of a workload. Their nodes go round, and every other one asks nobody but its node.
+    /// The `slot`-th of `count` workers of a workload. Their nodes go round, and every other one asks nobody but its node, unless all fail over.
     pub(super) fn new(scene: &Arc<Scene>, workload: Workload, slot: usize, count: usize) -> Self {
         let node = &scene.nodes[slot % scene.nodes.len()];
-        let asks_others = (slot / scene.nodes.len() + slot).is_multiple_of(2);
+        let asks_others = scene.failover || (slot / scene.nodes.len() + slot).is_multiple_of(2);
         let client = if asks_others { &node.all } else { &node.only };
         Self::made(scene, workload, (node, client.clone()), slot, scene.period(workload, count))
     }
@@ -172,7 +172,7 @@ impl Worker {
             _ = self.pace.tick() => true,
         };
         // Others who share this client have followed hints to the leader meanwhile.
-        if let Some(endpoint) = self.client.endpoint_of(self.node) {
+        if let Some(endpoint) = self.client.endpoint_of(self.node).filter(|_| !self.scene.failover) {
             let _ = self.client.prefer(endpoint);
         }
         is_on
