@@ -133,7 +133,9 @@ cmd_package() {
   needs=("umoci:umoci" "dpkg-deb:dpkg" "npm:npm"); setup
   local out="${1:-$CARGO_TARGET_DIR/package}" version pages="$CARGO_TARGET_DIR/pages"
   version="$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Cargo.toml)"
-  binaries release "they are packed" -p zyflow-jepsen -p zyflow-tests --example pages
+  binaries release "they are packed" -p zyflow-tests --example pages
+  # Apart: beside an example, cargo would give zyflowd the failpoints that jepsen's tests ask for.
+  cargo build --release -p zyflow-jepsen --bins
   "$CARGO_TARGET_DIR/release/examples/pages" "$pages"
   deploy/package.sh "$version" "$CARGO_TARGET_DIR/release" "$pages" "$out"
 }
@@ -171,6 +173,7 @@ cmd_bench() {
     --agents | --join | --rights | --files | --delays | --hangs | --overhead) measure "${1#--}" "${@:2}" ;;
     # With an example, so that the libraries are those of the other measurements and need no second build.
     --console) binaries release "the measurements" -p zyflow-tests --example overhead; in_browser release "$console/tests/bench.js" "${@:2}"; return ;;
+    --batches | --overload | --growth) measure limits "$@" ;;
     --vs) find_etcd; measure versus "${@:2}" ;;
     --distance | --flapping) exec cargo run --release --quiet -p zyflow-raft --example "${1#--}" -- "${@:2}" ;;
   esac
@@ -206,8 +209,8 @@ cmd_model() {
   ZYFLOW_MODEL_SCHEDULES="$((count / 20 + 1))" ZYFLOW_MODEL_SEED="$seed" \
     cargo test --release --quiet -p zyflow-checkout --lib model::world::a_day -- --nocapture
 }
-# A whole cluster in simulated time, so many hours of it. Consensus and the rules of checkouts are generic, and so compiled with the test: it is optimised.
-cmd_sim() { ZYFLOW_SIM_HOURS="${1:-1}" cargo test --quiet --workspace --test sim --config profile.dev.package.zyflow-tests.opt-level=3; }
+# A whole cluster in simulated time, so many hours of it. As a release build: the seeds of `./x test` run with openraft's own assertions.
+cmd_sim() { bundle; ZYFLOW_SIM_HOURS="${1:-1}" cargo test --release --quiet -p zyflow-node -p zyflow-client -p zyflow-tests --test sim; }
 # libFuzzer over parse, diff and merge, so many seconds each. Coverage by plain code generation flags: a stable compiler will do.
 cmd_fuzz() {
   local seconds="${1:-60}" host name found="$CARGO_TARGET_DIR/fuzz"
@@ -247,6 +250,8 @@ cmd_help() {
 ./x verify          the whole gate: format, clippy, tests, docs, cargo deny, tidy
 ./x bench           durable writes per second at 1, 64 and 256 clients (release build), then saves among 20 checkouts of 50 files
 ./x bench --vs etcd [S]  writes and reads beside etcd (the one in PATH, or built with Go), in turn, S seconds each (60)
+./x bench --batches [N]  how fast N edits (1,000,000) are recorded in batches, and the bytes on disk for each
+./x bench --overload [S]  ten times the load that the cluster takes, for S seconds (60); --growth [N]: N tasks (1,000,000) beside a tenth
 ./x bench --reads   queries and lists of now and of the past, as ratios (release build)
 ./x bench --join [N [NODES]]  seconds, memory and disk that joining N tasks costs (1,000,000 on 3 nodes), by the log and by a snapshot
 ./x bench --agents [N [P [E [S]]]]  what N workstations cost that follow P projects, and how long E edits a second take, S seconds long

@@ -228,3 +228,21 @@ async fn without_rights(harness: &Harness, ann: &mut Laptop) -> anyhow::Result<(
     ann.until_status("in sync").await?;
     no_conflicts(harness)
 }
+
+#[tokio::test]
+async fn a_laptops_folder_comes_in_step_by_step() -> anyhow::Result<()> {
+    let harness = Harness::start(1).await?;
+    let mut ann = Laptop::of(&harness, "ann")?;
+    let own = "openspec/changes/move-house/tasks.md";
+    std::fs::create_dir_all(ann.file("openspec/changes/move-house"))?;
+    std::fs::write(ann.file(own), "- [ ] 1.1 Pack the books\n")?;
+    ann.start().await?;
+    let path = ann.files.to_string_lossy();
+    let mode = |more: &[&str]| ann.zyflow(&[&["checkout", "mode", &path, "--project", "demo"], more].concat());
+
+    check(&mode(&["mirror"])?, 0, &["before-mirror-"]);
+    until("the plan is sent", || harness.file(1, own).exists()).await?;
+    assert!(!ann.file(CHANGE).exists(), "one way");
+    until("the next step is safe", || mode(&["both"]).is_ok_and(|said| said.code == 0)).await?;
+    until("both ways", || ann.file(CHANGE).exists()).await
+}

@@ -7,17 +7,21 @@ use anyhow::ensure;
 use zyflow_client::Session;
 use zyflow_machine::command::Body;
 use zyflow_tests::delays::{delay, http_ports};
-use zyflow_tests::plenty::{NOW, accepted, fill_change};
+use zyflow_tests::plenty::{NOW, accepted, extend_change, fill_change};
 use zyflow_tests::{Harness, check};
 
 /// Tasks of the change that comes and goes.
 const TASKS: usize = 60_000;
 
+/// Tasks in one request. Decoding and sealing a request are the consensus thread's work, and for all tasks at once they alone take more than
+/// [`LATE`] in a development build. `./x bench --delays` measures that case.
+const PART: usize = 3_000;
+
 /// Later than this is late.
 const LATE: Duration = Duration::from_millis(100);
 
 /// On a busy machine each thread is late now and then. One that is held is late every time.
-const TRIES: usize = 12;
+const TRIES: usize = 5;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_commands_hold_no_consensus_thread() -> anyhow::Result<()> {
@@ -39,7 +43,10 @@ async fn longest_delay() -> anyhow::Result<Duration> {
     let session = Session::new(client.clone(), "filler".to_owned(), 0);
     let project = accepted(&session, Body::CreateProject { name: "large".to_owned(), files: Vec::new() }).await?[0];
     let before = client.revision(NOW).await?.to_string();
-    let change = fill_change(&session, project, "tasks.md", 0..TASKS).await?[0];
+    let change = fill_change(&session, project, "tasks.md", 0..PART).await?[0];
+    for first in (PART..TASKS).step_by(PART) {
+        extend_change(&session, change, first..first + PART).await?;
+    }
     let made = client.revision(NOW).await?;
     accepted(&session, Body::DeleteChange { change, base: made }).await?;
     let is_done = AtomicBool::new(false);

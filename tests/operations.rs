@@ -21,8 +21,6 @@ const LOGIN: &str = "openspec/changes/add-login/tasks.md";
 async fn start(nodes: u64) -> anyhow::Result<Harness> {
     let harness = Harness::start(nodes).await?;
     until("a cluster with rights", || harness.json(&["auth", "grant", "dev", "admin"]).is_ok()).await?;
-    until("the demo's change", || harness.json(&["task", "show", "add-login#1.1"]).is_ok()).await?;
-    until("its files", || (1..=nodes).all(|node| !text(&harness.file(node, LOGIN)).is_empty())).await?;
     Ok(harness)
 }
 

@@ -9,12 +9,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, ensure};
 use zyflow_client::dev::DevCluster;
 use zyflow_client::read::{Answer, Consistency, Read, TaskFilter, Tasks};
-use zyflow_client::{Client, Profile, Session};
+use zyflow_client::{Client, Code, Profile, Session};
 use zyflow_machine::command::{Body, NewBlock, TaskField};
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::outcome::Outcome;
 use zyflow_machine::record::KIND_TASK;
-use zyflow_tests::{Harness, WITHIN, check, zyflow};
+use zyflow_tests::plenty::NOW;
+use zyflow_tests::{Harness, WITHIN, check, people, until, zyflow};
 
 /// Tasks of the one change that is read.
 const TASKS: usize = 60;
@@ -312,5 +313,32 @@ async fn a_silent_endpoint_is_passed_over() -> anyhow::Result<()> {
     // A refusal is an answer too.
     let said = zyflow(Some(&profile), &["--timeout", "1s", "task", "show", "999.1"])?;
     check(&said, 3, &["E-NOT-FOUND"]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn lookups_share_a_stream_and_each_has_its_own_answer_wait_and_rights() -> anyhow::Result<()> {
+    let harness = Harness::start(1).await?;
+    let session = Session::new(harness.cluster.client().clone(), "writer", 0);
+    let (project, tasks) = populate(&session).await?;
+    until("rights can be given", || harness.json(&["auth", "grant", "ann", "reader"]).is_ok()).await?;
+    harness.json(&["auth", "revoke", "clients"])?;
+    let ann = Client::new(&Profile::load(&people::profile_of(&harness, "ann", &[1])?)?)?;
+
+    let never = Read { consistency: Consistency::AtLeast(Revision(1 << 30)), ..NOW };
+    let all = futures::future::join_all(tasks.iter().chain([&project]).map(|id| ann.task(NOW, *id)));
+    let mut found = tokio::select! {
+        biased;
+        answer = ann.task(never, tasks[0]) => anyhow::bail!("the others waited for {answer:?}"),
+        found = all => found,
+    };
+    assert_eq!(found.pop().and_then(Result::err).map(|error| error.code()), Some(Code::NotFound));
+    let ids: Result<Vec<_>, _> = found.into_iter().map(|found| found.map(|found| found.value.block.id)).collect();
+    assert_eq!(ids?, tasks);
+    let counted = metric(&harness.cluster, 1, "zyflow_request_duration_seconds_count{operation=\"Lookup/Tasks\"}")?;
+    assert!(counted > f64::from(u32::try_from(TASKS)?), "{counted} went over the stream");
+
+    harness.json(&["auth", "revoke", "ann"])?;
+    assert_eq!(ann.task(NOW, tasks[0]).await.err().map(|error| error.code()), Some(Code::Denied));
     Ok(())
 }

@@ -177,27 +177,34 @@ const SIMULATED: &str = " simulated seconds";
 /// Seeds between two lines that say how far a long run is.
 const PROGRESS_SEEDS: u64 = 40;
 
+/// A long run goes on after a seed has failed, until so many have.
+const FAILURES_MAX: usize = 10;
+
 /// Seeds until they fill so many simulated hours.
 fn many(hours: &str) -> anyhow::Result<()> {
     let hours: f64 = hours.parse().with_context(|| format!("{HOURS}={hours} is no number"))?;
     let (dir, mut seconds, mut first) = (tempfile::tempdir()?, 0.0, 1);
+    let mut failed = Vec::new();
     while seconds < hours * 3600.0 {
         let seeds: Vec<u64> = (first..first + PROGRESS_SEEDS).collect();
         let outputs = in_parallel(&seeds, |seed| spawn(*seed, None, &dir.path().join(seed.to_string())));
         for (seed, output) in seeds.iter().zip(outputs) {
             let output = output?;
             let text = text(&output);
-            ensure!(
-                output.status.success(),
-                "{text}to see it again: {SEED}={seed} cargo test -p zyflow-tests --test sim"
-            );
+            if !output.status.success() {
+                println!("{text}to see it again: {SEED}={seed} ./x sim");
+                failed.push(*seed);
+                ensure!(failed.len() < FAILURES_MAX, "seeds {failed:?} failed, and the run ends early");
+                continue;
+            }
             let told = text.split(SIMULATED).next().and_then(|told| told.rsplit(' ').next());
             seconds += told.and_then(|told| told.parse::<f64>().ok()).context("a seed that says nothing")?;
             std::fs::remove_file(dir.path().join(seed.to_string()))?;
         }
         first += PROGRESS_SEEDS;
-        println!("{:.1} of {hours} simulated hours, {} seeds, all of them hold", seconds / 3600.0, first - 1);
+        println!("{:.1} of {hours} simulated hours, {} seeds, {} failed", seconds / 3600.0, first - 1, failed.len());
     }
+    ensure!(failed.is_empty(), "seeds {failed:?} failed");
     Ok(())
 }
 

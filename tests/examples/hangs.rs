@@ -3,19 +3,14 @@
 #[path = "../operations/hangs.rs"]
 mod hangs;
 
-use std::time::{Duration, Instant};
-
 use anyhow::Context;
-use tokio::time::sleep;
-use zyflow_tests::{Harness, median, text, until};
-
-const LOGIN: &str = "openspec/changes/add-login/tasks.md";
+use zyflow_tests::{Harness, median, plans};
 
 const FIGURES: [&str; 3] =
     ["ms from a save to another checkout", "writes a second, 1 client", "writes a second, 64 clients"];
 
-/// Before each measurement: the query has become a long one, and SQLite has caught up.
-const SETTLE: Duration = Duration::from_secs(3);
+/// With the writes that come before a measurement, the 10 s after which a query rests for commits.
+const UNTIL_LONG: std::time::Duration = std::time::Duration::from_secs(8);
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
@@ -26,6 +21,7 @@ async fn main() -> anyhow::Result<()> {
     for round in 1..=rounds {
         let quiet = measure(&harness, hangs.node).await?;
         hangs.begin(&harness)?;
+        tokio::time::sleep(UNTIL_LONG).await;
         let hanging = measure(&harness, hangs.node).await?;
         hangs.end();
         eprintln!("round {round} of {rounds}: {quiet:.1?} and {hanging:.1?}");
@@ -40,19 +36,8 @@ async fn main() -> anyhow::Result<()> {
 }
 
 async fn measure(harness: &Harness, node: u64) -> anyhow::Result<[f64; 3]> {
-    sleep(SETTLE).await;
-    let (from, to, saved) = (harness.file(node, LOGIN), harness.file(node % 3 + 1, LOGIN), harness.file(node, "saved"));
-    let mut times = Vec::new();
-    for _ in 0..15 {
-        let old = text(&from);
-        let (new, begun) = (format!("{old}- [ ] Step {}\n", old.len()), Instant::now());
-        std::fs::write(&saved, &new).and_then(|()| std::fs::rename(&saved, &from))?;
-        until("the save arrives", || text(&to) == new).await?;
-        times.push(begun.elapsed().as_secs_f64() * 1_000.0);
-        sleep(Duration::from_millis(50)).await;
-    }
-    let rate = |clients| {
-        harness.json(&["bench", "--seconds", "2", "--clients", clients])?["ops_per_second"].as_f64().context("a rate")
-    };
-    Ok([median(times), rate("1")?, rate("64")?])
+    let rate = |clients| harness.rate(&["--seconds", "2", "--clients", clients]);
+    // Not counted: meanwhile the watcher's stream fills.
+    rate("64")?;
+    Ok([plans::save_ms(harness, node).await?, rate("1")?, rate("64")?])
 }

@@ -20,6 +20,7 @@ use zyflow_machine::id::RecordId;
 use zyflow_tests::Harness;
 use zyflow_tests::plenty::{TASKS_PER_CHANGE, accepted, fill};
 use zyflow_tests::spare::Spare;
+use zyflow_tests::usage::{bytes_in, memory_mib};
 
 /// Longest wait for one step.
 const WITHIN: Duration = Duration::from_mins(20);
@@ -148,25 +149,9 @@ fn say(what: &str, since: Instant) {
 
 /// Resident memory of a process, now and at most, and what its data take on disk.
 fn tell(name: &str, pid: u32, data: &Path) -> anyhow::Result<()> {
-    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
-    let line = |key: &str| -> anyhow::Result<u64> {
-        let line = status.lines().find_map(|line| line.strip_prefix(key)).context("the kernel tells it")?;
-        Ok(line.trim().trim_end_matches(" kB").parse::<u64>()? / 1024)
-    };
-    let disk = bytes_in(data)? >> 20;
-    println!("  {name}: resident {} MiB, at most {} MiB; on disk {disk} MiB", line("VmRSS:")?, line("VmHWM:")?);
+    let ((now, most), disk) = (memory_mib(pid)?, bytes_in(data)? >> 20);
+    println!("  {name}: resident {now} MiB, at most {most} MiB; on disk {disk} MiB");
     Ok(())
-}
-
-fn bytes_in(folder: &Path) -> anyhow::Result<u64> {
-    let mut bytes = 0;
-    for entry in std::fs::read_dir(folder)? {
-        let entry = entry?;
-        // What is deleted meanwhile takes nothing.
-        let Ok(found) = entry.metadata() else { continue };
-        bytes += if found.is_dir() { bytes_in(&entry.path())? } else { found.len() };
-    }
-    Ok(bytes)
 }
 
 /// Starts a node and makes it a learner that has everything; `zyflow cluster add` waits for that.

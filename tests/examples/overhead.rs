@@ -1,8 +1,9 @@
 //! `./x bench --overhead [ROUNDS]`: writes a second with metrics and traces, as ratios to a cluster without both.
 //!
-//! The clusters take turns, so that whatever else the machine does befalls them alike. The second is like the first, and shows what is noise.
+//! The clusters work at the same time and share the processors, since the speed of a machine changes by more than that cost from one second to
+//! the next. The second is like the first, and shows what is noise.
 
-use anyhow::Context;
+use anyhow::anyhow;
 use zyflow_tests::{Harness, median};
 
 /// Name, whether it measures, and of how many revisions it traces one.
@@ -32,11 +33,12 @@ async fn main() -> anyhow::Result<()> {
     }
     let mut all = Vec::new();
     for round in 0..rounds {
-        let mut rates = [0.0; CLUSTERS.len()];
-        for which in (0..CLUSTERS.len()).map(|turn| (round + turn) % CLUSTERS.len()) {
-            let said = clusters[which].json(&["bench", "--seconds", "1", "--clients", "64"])?;
-            rates[which] = said["ops_per_second"].as_f64().context("a rate")?;
-        }
+        let rates = std::thread::scope(|scope| {
+            let rate = |harness: &Harness| harness.rate(&["--seconds", "4", "--clients", "64"]);
+            let running: Vec<_> = clusters.iter().map(|harness| scope.spawn(move || rate(harness))).collect();
+            let ended = running.into_iter().map(|run| run.join().map_err(|_| anyhow!("a measurement panicked"))?);
+            ended.collect::<anyhow::Result<Vec<f64>>>()
+        })?;
         eprintln!("round {} of {rounds}: {rates:.0?}", round + 1);
         all.push(rates);
     }

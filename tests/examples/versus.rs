@@ -1,6 +1,7 @@
 //! `./x bench --vs etcd [SECONDS]`: durable writes and linearizable reads of three nodes, ours and etcd's in turn.
 //!
-//! Only ours have TLS and seal what they store. etcd gets the number of connections with which a short trial finds it fastest.
+//! Only ours have TLS and seal what they store. Each gets the number of connections with which a short trial finds it fastest. Reads, which have
+//! no checkpoints to meet, get a quarter of the time.
 
 #[path = "versus/etcd.rs"]
 mod etcd;
@@ -23,21 +24,17 @@ async fn main() -> anyhow::Result<()> {
     let mut args = std::env::args().skip(1);
     ensure!(args.next().as_deref() == Some("etcd"), "write `./x bench --vs etcd [SECONDS]`: there is no other peer");
     let seconds = args.next().unwrap_or_else(|| "60".to_owned());
-    let length = Duration::from_secs(seconds.parse().context("SECONDS must be a number")?);
+    let seconds: u64 = seconds.parse().context("SECONDS must be a number")?;
     let harness = Harness::start(3).await?;
     let etcd = etcd::Etcd::start(harness.folder()).await?;
-    println!("ZyFlow / etcd {}, {seconds} s each", etcd.version);
-    for (what, is_read) in [("writes", false), ("linearizable reads", true)] {
+    println!("ZyFlow / etcd {}, writes for {seconds} s each", etcd.version);
+    for (what, is_read, seconds) in [("writes", false, seconds), ("linearizable reads", true, seconds.div_ceil(4))] {
+        let length = Duration::from_secs(seconds);
         for clients in [1, 64, 256] {
-            let mut best = (0.0, 1);
-            for connections in [1, 4, 16].into_iter().filter(|connections| *connections < clients) {
-                let rate = etcd.load(clients, connections, is_read, TRIAL).await?.rate;
-                if rate > best.0 {
-                    best = (rate, connections);
-                }
-            }
-            let theirs = etcd.load(clients, best.1, is_read, length).await?;
-            let ours = bench(&harness, clients, is_read, &seconds)?;
+            let theirs = async |connections, length| etcd.load(clients, connections, is_read, length).await;
+            let ours = async |connections, length| bench(&harness, clients, connections, is_read, length);
+            let (theirs, ours) =
+                (at_its_best(clients, length, theirs).await?, at_its_best(clients, length, ours).await?);
             println!(
                 "{what}, {clients} at once: {:.0} / {:.0} a second, {:.2} times as many; p50 {:.1} / {:.1} ms, p99 {:.1} / {:.1} ms",
                 ours.rate,
@@ -53,9 +50,32 @@ async fn main() -> anyhow::Result<()> {
     Ok(harness.cluster.stop().await?)
 }
 
-fn bench(harness: &Harness, clients: usize, is_read: bool, seconds: &str) -> anyhow::Result<Figures> {
+/// Measures with the number of connections that is fastest in a trial.
+async fn at_its_best(
+    clients: usize,
+    length: Duration,
+    load: impl AsyncFn(usize, Duration) -> anyhow::Result<Figures>,
+) -> anyhow::Result<Figures> {
+    let mut best = (0.0, 1);
+    for connections in [1, 4, 16].into_iter().filter(|connections| *connections < clients) {
+        let rate = load(connections, TRIAL).await?.rate;
+        if rate > best.0 {
+            best = (rate, connections);
+        }
+    }
+    load(best.1, length).await
+}
+
+fn bench(
+    harness: &Harness,
+    clients: usize,
+    connections: usize,
+    is_read: bool,
+    length: Duration,
+) -> anyhow::Result<Figures> {
     let read: &[&str] = if is_read { &["--read", "linearizable"] } else { &[] };
-    let said = harness.json(&[&["bench", "--seconds", seconds, "--clients", &clients.to_string()], read].concat())?;
+    let args = format!("bench --seconds {} --clients {clients} --conns {connections}", length.as_secs());
+    let said = harness.json(&[&args.split(' ').collect::<Vec<_>>(), read].concat())?;
     ensure!(said["errors"] == 0, "{said}");
     let figure = |name: &str| said[name].as_f64().context("a figure");
     Ok(Figures {

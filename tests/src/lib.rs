@@ -10,6 +10,7 @@ pub mod people;
 pub mod plans;
 pub mod plenty;
 pub mod spare;
+pub mod usage;
 
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
@@ -21,6 +22,9 @@ use zyflow_client::dev::{DevCluster, DevConfig};
 
 /// Longest wait for anything that a test awaits.
 pub const WITHIN: Duration = Duration::from_secs(30);
+
+/// What the first checkout begins with.
+const DEMO_FILES: [&str; 2] = ["tasks.md", "openspec/changes/add-login/tasks.md"];
 
 /// A binary of the workspace, built beside the test that runs.
 ///
@@ -53,7 +57,7 @@ pub struct Said {
 }
 
 impl Harness {
-    /// Starts a cluster of `nodes` and waits until it has a leader and its checkouts are bound.
+    /// Starts a cluster of `nodes` and waits until it has a leader and each checkout has the files of the demo.
     ///
     /// # Errors
     /// Where it doesn't start.
@@ -64,7 +68,24 @@ impl Harness {
         let folder = tempfile::Builder::new().prefix("zyflow-test-").tempdir()?;
         let config =
             DevConfig { dir: folder.path().join("dev"), nodes: Some(nodes), zyflowd: Some(binary("zyflowd")?) };
-        Ok(Self { cluster: DevCluster::start(config).await?, folder })
+        let harness = Self { cluster: DevCluster::start(config).await?, folder };
+        let (client, since) = (harness.cluster.client(), Instant::now());
+        let demo = client.projects(plenty::NOW).await?.value.first().context("there is a project")?.id;
+        while client.changes(plenty::NOW, demo).await?.value.len() < DEMO_FILES.len() {
+            ensure!(since.elapsed() < WITHIN, "the files of the demo didn't reach the cluster");
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
+        let has_files = |node| DEMO_FILES.iter().all(|path| harness.file(node, path).exists());
+        until("each checkout has the files of the demo", || (1..=nodes).all(has_files)).await?;
+        Ok(harness)
+    }
+
+    /// The operations a second that `zyflow bench` measures with these arguments.
+    ///
+    /// # Errors
+    /// Where it fails.
+    pub fn rate(&self, args: &[&str]) -> anyhow::Result<f64> {
+        self.json(&[&["bench"], args].concat())?["ops_per_second"].as_f64().context("a rate")
     }
 
     /// Changes the configuration of every node, and starts all again.

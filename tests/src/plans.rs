@@ -1,11 +1,11 @@
-//! Many task files in checkouts of the project `many`.
+//! Task files in checkouts: many of them in the project `many`, and how long a save takes.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 
-use crate::{Harness, check};
+use crate::{DEMO_FILES, Harness, check, median, text};
 
 /// Longest wait for one number of files.
 pub const WITHIN: Duration = Duration::from_mins(10);
@@ -71,4 +71,29 @@ pub fn count(folder: &Path) -> anyhow::Result<usize> {
         count += usize::from(is_plan && entry.path().join("tasks.md").exists());
     }
     Ok(count)
+}
+
+/// Milliseconds from a save in the checkout of a node, one of three, until that of the next node has it: the median of some.
+///
+/// # Errors
+/// A save doesn't arrive.
+pub async fn save_ms(harness: &Harness, node: u64) -> anyhow::Result<f64> {
+    let [from, to] = [node, node % 3 + 1].map(|node| harness.file(node, DEMO_FILES[1]));
+    let (saved, mut times) = (harness.file(node, "saved"), Vec::new());
+    for _ in 0..21 {
+        let old = text(&from);
+        // A line is reworded, so that the file keeps its size.
+        let (rest, step) = old.rsplit_once("- [ ] Take step ").unwrap_or((&old, "0"));
+        let new = format!("{rest}- [ ] Take step {}\n", step.trim().parse::<u32>()? + 1);
+        let begun = Instant::now();
+        std::fs::write(&saved, &new).and_then(|()| std::fs::rename(&saved, &from))?;
+        while text(&to) != new {
+            ensure!(begun.elapsed() < crate::WITHIN, "a save didn't arrive");
+            // Tokio's timers count whole milliseconds.
+            std::thread::sleep(Duration::from_micros(250));
+        }
+        times.push(begun.elapsed().as_secs_f64() * 1_000.0);
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    Ok(median(times))
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use zyflow_client::read::{Consistency, Read};
 use zyflow_client::{Client, Session};
-use zyflow_machine::command::{Body, NewBlock};
+use zyflow_machine::command::{Anchor, BlockOp, Body, EditMode, NewBlock};
 use zyflow_machine::id::RecordId;
 use zyflow_machine::outcome::Outcome;
 
@@ -44,15 +44,29 @@ pub async fn fill_change(
     path: &str,
     numbers: Range<usize>,
 ) -> anyhow::Result<Vec<RecordId>> {
-    let block = |number: usize| NewBlock {
+    let body =
+        Body::CreateChange { project, path: path.to_owned(), blocks: numbers.map(block).collect(), ops: Vec::new() };
+    accepted(session, body).await
+}
+
+/// Adds a task for each number at the start of a change.
+///
+/// # Errors
+/// The cluster doesn't take them.
+pub async fn extend_change(session: &Session, change: RecordId, numbers: Range<usize>) -> anyhow::Result<()> {
+    let anchors = std::iter::once(Anchor::Start).chain((0..).map(Anchor::AfterNew));
+    let ops = anchors.zip(numbers).map(|(after, number)| BlockOp::Insert { after, block: block(number) }).collect();
+    let body = Body::Edit { change, base: change.0.revision(), mode: EditMode::Merge, ops, conflicts: Vec::new() };
+    accepted(session, body).await.map(drop)
+}
+
+fn block(number: usize) -> NewBlock {
+    NewBlock {
         kind: 2,
         lead: "- [".to_owned(),
         mark: " ".to_owned(),
         text: format!("] {number} what somebody has to do\n"),
-    };
-    let body =
-        Body::CreateChange { project, path: path.to_owned(), blocks: numbers.map(block).collect(), ops: Vec::new() };
-    accepted(session, body).await
+    }
 }
 
 /// Proposes a command that has to be accepted, and returns what it created.

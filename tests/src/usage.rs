@@ -1,0 +1,33 @@
+//! What nodes take of their machine.
+
+use std::path::Path;
+
+use anyhow::Context;
+
+/// The resident memory of a process in MiB: now, and at most so far.
+///
+/// # Errors
+/// It doesn't run.
+pub fn memory_mib(pid: u32) -> anyhow::Result<(u64, u64)> {
+    let status = std::fs::read_to_string(format!("/proc/{pid}/status"))?;
+    let line = |key: &str| -> anyhow::Result<u64> {
+        let line = status.lines().find_map(|line| line.strip_prefix(key)).context("the kernel tells it")?;
+        Ok(line.trim().trim_end_matches(" kB").parse::<u64>()? / 1024)
+    };
+    Ok((line("VmRSS:")?, line("VmHWM:")?))
+}
+
+/// The bytes of all files below a folder.
+///
+/// # Errors
+/// It can't be listed.
+pub fn bytes_in(folder: &Path) -> anyhow::Result<u64> {
+    let mut bytes = 0;
+    for entry in std::fs::read_dir(folder)? {
+        let entry = entry?;
+        // What is deleted meanwhile takes nothing.
+        let Ok(found) = entry.metadata() else { continue };
+        bytes += if found.is_dir() { bytes_in(&entry.path())? } else { found.len() };
+    }
+    Ok(bytes)
+}
