@@ -119,6 +119,10 @@ impl Schedule {
             ],
             "all-power" => vec![step(3_000, 500, cut, Targets::All), step(15_000, 500, cut, Targets::All)],
             "leaders-die" => (0..8).map(|nth| step(2_000 + 2_200 * nth, 1_200, Fault::Kill, Targets::Leader)).collect(),
+            "leaders-cut-off" => {
+                let cut_off = Fault::Partition(Partition::LeaderInMinority);
+                (0..5).map(|nth| step(5_000 + 18_000 * nth, 10_000, cut_off, Targets::Leader)).collect()
+            }
             _ => return None,
         };
         Some(Self { seed, steps })
@@ -126,12 +130,13 @@ impl Schedule {
 }
 
 /// Names of scripts, and what each repeats.
-pub const SCRIPTS: [(&str, &str); 5] = [
+pub const SCRIPTS: [(&str, &str); 6] = [
     ("pauses-and-power", "two nodes stand still, a third loses its power, and then the other two stand still"),
     ("leader-away-and-members", "the leader is cut off, others are killed, and a member is replaced meanwhile"),
     ("snapshot-and-kills", "a node that gets a snapshot is killed, and loses its power, while it does"),
     ("all-power", "all nodes lose their power at once"),
     ("leaders-die", "the leader is killed, and whoever leads next, eight times"),
+    ("leaders-cut-off", "the leader is in a minority for ten seconds, and after a rest whoever leads next, five times"),
 ];
 
 fn targets(fault: Fault, nodes: &[u64], random: &mut StdRng) -> Targets {
