@@ -553,3 +553,11 @@ fn a_line_that_is_pasted_here_and_put_back_elsewhere_is_named_in_a_conflict() {
     assert_eq!(conflicts(&[&format!("me {newer} a b"), "me a b"], &format!("a b {newer}"), &format!("{older} a b")), 1);
     assert_eq!(conflicts(&["me a b"], "a b c", "c a b"), 0, "two people may each write a new task with the same words");
 }
+
+#[test]
+fn an_old_buffer_that_brings_a_pasted_line_in_its_older_words_is_told() {
+    let mut texts = Texts::new();
+    let (base, cluster) = (texts.text("a b").blocks, texts.text("a b open,the,old,queue,today").blocks);
+    let told = |saved| unseen::maybe_twice(&base, &cluster, &merge3(&base, &parse(&tasks(saved)), &cluster).ops).len();
+    assert_eq!(["open,the,old,queue a b", "close,the,new,list a b"].map(told), [1, 0]);
+}

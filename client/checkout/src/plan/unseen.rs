@@ -91,7 +91,8 @@ pub(super) fn unseen(
 /// Conflicts for the lines that `ops` insert although they may be there, read against a start that its writer may not have had:
 /// - all their words stand in a line of `cluster` whose id had other words in `base`: somebody gave one line's number to the
 ///   other, and a save from before that brings the other as a new one;
-/// - they hold all words of a line of `cluster` that `base` hasn't got: the writer had seen that short line after all, and reworded it.
+/// - they hold all words of a line of `cluster` that `base` hasn't got: the writer had seen that short line after all, and reworded it;
+/// - such a line holds all of theirs: it was reworded, cut and pasted since, and the save brings its older words.
 pub(super) fn maybe_twice(
     base: &[Known<RecordId>],
     cluster: &[Known<RecordId>],
@@ -122,7 +123,8 @@ pub(super) fn maybe_twice(
             return Some(record(known.id, before.get(&known.id).copied(), Some(block), &known.block));
         }
         let is_twin = |known: &&Known<RecordId>| {
-            known.block.kind == block.kind && holds_words_of(block.title(), known.block.title())
+            let (ours, theirs) = (block.title(), known.block.title());
+            known.block.kind == block.kind && (holds_words_of(ours, theirs) || holds_words_of(theirs, ours))
         };
         // Each is at most one line's rewording.
         let known = new.swap_remove(new.iter().position(is_twin)?);
