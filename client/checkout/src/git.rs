@@ -121,15 +121,25 @@ fn is_cloning(dir: &Path) -> bool {
     packs.chain(["", "refs/heads", "objects/pack"].map(|file| dir.join(file))).any(is_recent)
 }
 
+/// Whether git is told to look for a repository beyond a mount point.
+fn crosses_file_systems() -> bool {
+    let told = std::env::var("GIT_DISCOVERY_ACROSS_FILESYSTEM").unwrap_or_default().to_lowercase();
+    !["", "0", "false", "no", "off"].contains(&told.as_str())
+}
+
 impl Place {
-    /// The repository whose work tree holds `root`, if any.
+    /// The repository whose work tree holds `root`, if any. Like git, it takes none that lies beyond the file system of `root`.
     #[must_use]
     pub fn discover(root: &Path) -> Option<Self> {
-        root.ancestors().find_map(|folder| Self::at(&folder.join(".git")))
+        let (top, place) = root.ancestors().find_map(|folder| Some((folder, Self::at(&folder.join(".git"))?)))?;
+        let device = |folder: &Path| crate::platform::identity_at(folder).ok().map(|(device, _)| device);
+        let below = root.ancestors().take_while(|folder| *folder != top);
+        let is_beyond = below.filter_map(device).any(|own| device(top).is_some_and(|its| its != own));
+        (!is_beyond || crosses_file_systems()).then_some(place)
     }
 
     fn at(dot_git: &Path) -> Option<Self> {
-        let dir = if dot_git.is_dir() {
+        let dir = if dot_git.metadata().ok()?.is_dir() {
             dot_git.to_owned()
         } else {
             let text = fs::read_to_string(dot_git).ok()?;

@@ -537,3 +537,17 @@ fn a_save_asks_git_nothing_and_a_pull_asks_for_all_files_at_once() {
         running.stop().await;
     });
 }
+
+/// Git would refuse every question, and no file that somebody had saved could be written again.
+#[cfg(target_os = "linux")]
+#[test]
+fn a_repository_beyond_the_file_system_of_a_checkout_is_not_its_own() {
+    let (top, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir_in("/dev/shm").unwrap());
+    let [dot_git, plain, mounted] = [".git", "plain", "mounted"].map(|name| top.path().join(name));
+    fs::create_dir(&dot_git).unwrap();
+    fs::write(dot_git.join("HEAD"), "ref: refs/heads/main\n").unwrap();
+    fs::create_dir(&plain).unwrap();
+    std::os::unix::fs::symlink(elsewhere.path(), &mounted).unwrap();
+    assert!(Place::discover(&plain).is_some());
+    assert_eq!(Place::discover(&mounted), None);
+}
