@@ -307,6 +307,7 @@ fn arguments(test: &TestArgs, fault: Fault) -> Vec<OsString> {
     for (option, number) in numbers {
         arguments.extend([option.into(), number.to_string().into()]);
     }
+    arguments.extend(test.together.then(|| "--together".into()));
     arguments.extend(test.failover.then(|| "--failover".into()));
     for workload in &test.workloads {
         arguments.extend(["--workload".into(), workload.name().into()]);

@@ -110,6 +110,9 @@ pub async fn run(plan: &Plan, nodes: &Nodes, folder: &Path, stopped: &Cancellati
     let recorder = Recorder::new(lines);
     let worked = unless(stopped, work(plan, &mut place, &recorder)).await;
     if worked.is_err() {
+        if let Err(error) = place.copy_logs(&folder.join("nodes")) {
+            say(&format!("logs are missing: {error:#}"));
+        }
         place.undo().await?;
     }
     let Worked { missing, stays_down } = worked?;
