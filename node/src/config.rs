@@ -287,7 +287,7 @@ pub struct Traces {
 
 impl Traces {
     fn one_in() -> NonZeroU64 {
-        NonZeroU64::MIN
+        const { NonZeroU64::new(100).expect("not zero") }
     }
 }
 

@@ -10,7 +10,7 @@ use zyflow_tests::{Harness, median};
 const CLUSTERS: [(&str, bool, Option<u32>); 4] = [
     ("neither", false, None),
     ("neither, again", false, None),
-    ("metrics, and traces of one revision in 100", true, Some(100)),
+    ("metrics, and traces of one revision in 100 (the default)", true, Some(100)),
     ("metrics, and traces of all", true, Some(1)),
 ];
 

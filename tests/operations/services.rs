@@ -69,7 +69,7 @@ impl Receiver {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_edit_is_traced_from_its_caller_over_three_nodes_into_their_files() -> anyhow::Result<()> {
     let (mut harness, collector) = (start(3).await?, Receiver::start(true).await?);
-    harness.configure(|config| format!("{config}\n[traces]\nendpoint = \"{}\"\n", collector.url)).await?;
+    harness.configure(|config| format!("{config}\n[traces]\nendpoint = \"{}\"\none_in = 1\n", collector.url)).await?;
     zyflow_tests::plans::settled(&harness).await?;
     let leader = harness.cluster.wait_for_leader().await?;
     let follower = leader % 3 + 1;
@@ -106,7 +106,7 @@ async fn services_that_keep_failing_are_told_and_left_alone_until_their_breakers
     let url = &service.url;
     harness
         .configure(|config| {
-            format!("{config}\n[traces]\nendpoint = \"{url}\"\n[notify]\nwebhook = \"{url}\"\nevents = [\"mention\"]\n")
+            format!("{config}\n[traces]\nendpoint = \"{url}\"\none_in = 1\n[notify]\nwebhook = \"{url}\"\nevents = [\"mention\"]\n")
         })
         .await?;
     let state = |service: &str| {
