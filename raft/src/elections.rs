@@ -29,7 +29,7 @@ pub(crate) async fn take_turns(shared: Arc<Shared>, mut stop: watch::Receiver<bo
     let begun = Instant::now();
     let mut was_allowed = true;
     loop {
-        let distance = shared.peers.distances.farthest(&shared.voters());
+        let distance = shared.peers.distances.farthest_confirmed(&shared.voters());
         let is_allowed = distance < FAR || is_our_turn(&shared, distance, begun);
         if is_allowed != was_allowed {
             shared.raft.runtime_config().elect(is_allowed);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, FutureExt};
 use futures::stream::{BoxStream, Stream, StreamExt};
 use openraft::RaftNetworkFactory;
 use openraft::RaftNetworkV2;
@@ -42,6 +42,9 @@ const APPEND_ANSWER_DEADLINE: Duration = Duration::from_secs(3);
 /// How long news of a commit alone waits for entries to go with. openraft sends it as soon as a majority has an entry; beside a lone
 /// client that is a wake-up and an answer more on every follower, just before the next entry comes. Followers apply so much later.
 const COMMIT_HELD: Duration = Duration::from_millis(1);
+
+/// It waits only where the last entries came within this time of those before. A single save is applied everywhere at once.
+const BUSY_GAP: Duration = Duration::from_millis(5);
 
 /// How long heartbeats for reads share one stream. The next one passes the peer's gate anew, and goes to its newest address.
 const BEATS_SHARED: Duration = Duration::from_millis(100);
@@ -115,7 +118,7 @@ impl Link {
         let mut calling = tokio::spawn(async move {
             let answer = timeout(ANSWER_MAX, call).await;
             if let Ok(Ok(_)) = &answer {
-                peers.distances.hear(target, begun.elapsed());
+                peers.distances.hear(target, begun.elapsed(), Instant::now());
             }
             answer
         });
@@ -402,21 +405,27 @@ impl RaftNetworkV2<TypeConfig> for Link {
     }
 }
 
-/// The requests in their order. One without entries waits a moment for the next, and is left out if that begins at the same place: it says the
-/// same and more, and its answer counts for both.
+/// The requests in their order. While entries follow each other closely, one without entries waits a moment for the next,
+/// and is left out if that begins at the same place: it says the same and more, and its answer counts for both.
 fn held<S>(requests: S) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
 {
-    let together = futures::stream::unfold(requests.fuse(), |mut requests| async move {
+    let begin = (requests.fuse(), None::<Instant>, false);
+    let together = futures::stream::unfold(begin, |(mut requests, mut entries_at, mut is_busy)| async move {
         let mut taken = vec![requests.next().await?];
-        if taken[0].entries.is_empty()
-            && let Ok(Some(next)) = timeout(COMMIT_HELD, requests.next()).await
-        {
-            taken.retain(|news| news.prev_log_id != next.prev_log_id);
-            taken.push(next);
+        if taken[0].entries.is_empty() {
+            let next =
+                if is_busy { timeout(COMMIT_HELD, requests.next()).await.ok() } else { requests.next().now_or_never() };
+            if let Some(next) = next.flatten() {
+                taken.retain(|news| news.prev_log_id != next.prev_log_id);
+                taken.push(next);
+            }
         }
-        Some((taken, requests))
+        if taken.iter().any(|request| !request.entries.is_empty()) {
+            is_busy = entries_at.replace(Instant::now()).is_some_and(|before| before.elapsed() < BUSY_GAP);
+        }
+        Some((taken, (requests, entries_at, is_busy)))
     });
     together.flat_map(futures::stream::iter)
 }
@@ -507,7 +516,7 @@ impl Answers {
 
 #[cfg(test)]
 mod tests {
-    use futures::StreamExt;
+    use futures::{FutureExt, StreamExt};
     use openraft::raft::AppendEntriesRequest;
     use zyflow_storage::types::{Entry, EntryPayload, LogId, TypeConfig, Vote};
 
@@ -532,6 +541,12 @@ mod tests {
         let sent = [request(1, false), request(2, true), request(2, false), request(3, true)];
         let entries = held(futures::stream::iter(sent)).map(|request| request.entries.len());
         assert_eq!(entries.collect::<Vec<_>>().await, [1, 1, 0]);
+    }
+
+    #[tokio::test]
+    async fn news_of_a_single_write_does_not_wait() {
+        let quiet = futures::stream::iter([request(1, false), request(2, true)]).chain(futures::stream::pending());
+        assert_eq!(held(quiet).take(2).count().now_or_never(), Some(2));
     }
 
     #[tokio::test]
