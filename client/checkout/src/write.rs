@@ -352,7 +352,8 @@ impl Writer<'_> {
         let Some(metadata) = folder.metadata(name).map_err(failed("look at the file"))? else {
             return Ok(Written::Changed);
         };
-        if Stamp::from(&metadata) != scanned.stamp {
+        let is_changed = |now: &Metadata| Stamp::from(now) != scanned.stamp && !is_planted(Bug::NoSecondLook);
+        if is_changed(&metadata) {
             return Ok(Written::Changed);
         }
         if metadata.permissions().readonly() {
@@ -361,7 +362,7 @@ impl Writer<'_> {
         let keep = self.keep.folder().map_err(failed("make the folder for replaced files"))?;
         let temporary = temporary(&keep, path, bytes, Some((&folder, &metadata, name)))?;
         // That has waited for the disk, perhaps for long.
-        if folder.metadata(name).is_ok_and(|now| now.is_none_or(|now| Stamp::from(&now) != scanned.stamp)) {
+        if folder.metadata(name).is_ok_and(|now| now.as_ref().is_none_or(is_changed)) {
             discard(&keep, &temporary, bytes);
             return Ok(Written::Changed);
         }
