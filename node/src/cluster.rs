@@ -184,6 +184,10 @@ impl Cluster for NodeCluster {
         self.tables.applied()
     }
 
+    fn edited(&self) -> Option<watch::Receiver<()>> {
+        Some(self.tables.edited())
+    }
+
     fn touched(&self, since: Revision) -> Touched {
         // A poisoned lock means that a holder panicked; the log is then only a hint that may lack its newest entries.
         let mut touched = self.touched.lock().unwrap_or_else(PoisonError::into_inner).since(since);

@@ -100,11 +100,7 @@ impl TouchedLog {
         let mut touched = BTreeMap::new();
         for row in &change.rows {
             if let Some(id) = touched_by(row) {
-                let is_state_alone = matches!(
-                    row.fact,
-                    Fact::TaskSet { mark: None, .. } | Fact::Claimed { mark: None, .. } | Fact::Released
-                );
-                *touched.entry(id).or_insert(false) |= !is_state_alone;
+                *touched.entry(id).or_insert(false) |= !row.fact.is_runtime_only();
             }
         }
         if let Some(row) = change.rows.first().filter(|_| !touched.is_empty()) {

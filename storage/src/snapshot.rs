@@ -100,14 +100,41 @@ pub struct BegunSnapshot {
     source: SnapshotSource,
 }
 
+/// A snapshot of larger tables takes seconds, and gives way to the threads that answer clients.
+const QUICK_BYTES_MAX: u64 = 64 << 20;
+
+/// No more than that: SQLite's WAL grows for as long as a snapshot reads.
+const BACKGROUND_NICE: i32 = 5;
+
+/// On a thread of its own, since a thread can't take its priority back; here, if there is none to be had.
+fn in_background<T: Send>(mut work: impl FnMut() -> T + Send) -> T {
+    let done = std::thread::scope(|scope| {
+        let thread = std::thread::Builder::new().name("snapshot".to_owned()).spawn_scoped(scope, || {
+            crate::tables::yield_to_others(BACKGROUND_NICE);
+            work()
+        });
+        Some(thread.ok()?.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)))
+    });
+    done.unwrap_or_else(work)
+}
+
 impl BegunSnapshot {
     /// Writes it, reads it back, and adds it up.
     ///
     /// # Errors
     /// The tables can't be read or the file not written. Where the tables don't add up to their digest, they are at fault: they stop for
     /// good and are marked to be built anew, which the older snapshot and the log are still there for. No file stays of what failed.
-    pub fn write(self, to: &SnapshotStore, ring: &KeyRing, lineage: &Lineage) -> Result<SnapshotMeta, SnapshotError> {
-        let meta = to.add(&self.source, ring, lineage).map_err(|error| self.blame(error))?;
+    pub fn write(
+        mut self,
+        to: &SnapshotStore,
+        ring: &KeyRing,
+        lineage: &Lineage,
+    ) -> Result<SnapshotMeta, SnapshotError> {
+        // Exclusive, as a connection may go to another thread and not be shared with it.
+        let source = &mut self.source;
+        let add = move || to.add(source, ring, lineage);
+        let added = if self.tables.bytes_on_disk()? > QUICK_BYTES_MAX { in_background(add) } else { add() };
+        let meta = added.map_err(|error| self.blame(error))?;
         // Else the log could be purged past what a power cut leaves of the database.
         self.tables.checkpoint()?;
         Ok(meta)

@@ -28,6 +28,7 @@ mod codec;
 mod config;
 mod database;
 mod digest;
+mod encoded;
 mod entry;
 mod error;
 mod flush;
@@ -83,6 +84,7 @@ pub(crate) use codec::{Body, Codec};
 pub(crate) use database::chain;
 pub(crate) use snapshots::{Installation, SnapshotSource, TravellingVersion};
 pub(crate) use state::{SavedSession, SavedState};
+pub(crate) use writer::yield_to_others;
 
 use shared::Shared;
 use view::Lane;
@@ -175,6 +177,12 @@ impl Tables {
     #[must_use]
     pub fn applied(&self) -> watch::Receiver<Revision> {
         self.shared.applied.subscribe()
+    }
+
+    /// Is told when something is applied that changes more than the runtime state of tasks.
+    #[must_use]
+    pub fn edited(&self) -> watch::Receiver<()> {
+        self.shared.edited.subscribe()
     }
 
     /// Moves when entries are in SQLite.

@@ -1,5 +1,9 @@
-//! `./x bench --batches [EDITS]`, `--overload [SECONDS]` and `--growth [TASKS]`: three nodes at their limits.
+//! `./x bench --batches [EDITS]`, `--bounds [SECONDS]`, `--overload [SECONDS]` and `--growth [TASKS]`: three nodes at their limits.
 
+#[path = "limits/bounds.rs"]
+mod bounds;
+#[path = "limits/compression.rs"]
+mod compression;
 #[path = "limits/growth.rs"]
 mod growth;
 #[path = "limits/overload.rs"]
@@ -35,9 +39,10 @@ async fn main() -> anyhow::Result<()> {
     match (what.as_str(), size) {
         (_, Some(0)) => bail!("the size must be above 0"),
         ("--batches", _) => batches(size.unwrap_or(1_000_000).next_multiple_of(BATCH)).await,
+        ("--bounds", _) => bounds::run(u64::try_from(size.unwrap_or(3))?).await,
         ("--overload", _) => overload::run(u32::try_from(size.unwrap_or(60))?).await,
         ("--growth", _) => growth::run(size.unwrap_or(1_000_000).next_multiple_of(100_000)).await,
-        _ => bail!("write --batches, --overload or --growth"),
+        _ => bail!("write --batches, --bounds, --overload or --growth"),
     }
 }
 
@@ -55,7 +60,7 @@ async fn batches(edits: usize) -> anyhow::Result<()> {
         let bytes = bytes_in(&data.join(part))?;
         println!("{part}: {} MiB, {} bytes for each edit", bytes >> 20, bytes / u64::try_from(edits)?);
     }
-    Ok(())
+    compression::tell()
 }
 
 /// The edits from number `first` on. They go round the tasks, and each ticks a box or takes the tick back.

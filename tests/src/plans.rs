@@ -79,15 +79,23 @@ pub fn count(folder: &Path) -> anyhow::Result<usize> {
 /// A save doesn't arrive.
 pub async fn save_ms(harness: &Harness, node: u64) -> anyhow::Result<f64> {
     let [from, to] = [node, node % 3 + 1].map(|node| harness.file(node, DEMO_FILES[1]));
-    let (saved, mut times) = (harness.file(node, "saved"), Vec::new());
+    save_ms_between(&from, &to).await
+}
+
+/// The same from one file to its copy in another checkout.
+///
+/// # Errors
+/// A save doesn't arrive.
+pub async fn save_ms_between(from: &Path, to: &Path) -> anyhow::Result<f64> {
+    let (saved, mut times) = (from.with_file_name("saved"), Vec::new());
     for _ in 0..21 {
-        let old = text(&from);
+        let old = text(from);
         // A line is reworded, so that the file keeps its size.
         let (rest, step) = old.rsplit_once("- [ ] Take step ").unwrap_or((&old, "0"));
         let new = format!("{rest}- [ ] Take step {}\n", step.trim().parse::<u32>()? + 1);
         let begun = Instant::now();
-        std::fs::write(&saved, &new).and_then(|()| std::fs::rename(&saved, &from))?;
-        while text(&to) != new {
+        std::fs::write(&saved, &new).and_then(|()| std::fs::rename(&saved, from))?;
+        while text(to) != new {
             ensure!(begun.elapsed() < crate::WITHIN, "a save didn't arrive");
             // Tokio's timers count whole milliseconds.
             std::thread::sleep(Duration::from_micros(250));

@@ -108,6 +108,11 @@ pub trait Cluster: Send + Sync + 'static {
     /// The newest revision applied here; moves when anything is applied.
     fn applied(&self) -> watch::Receiver<Revision>;
 
+    /// Is told after [`Cluster::applied`] has moved by something that may change a file; the rest is looked at less often. `None` = anything may.
+    fn edited(&self) -> Option<watch::Receiver<()>> {
+        None
+    }
+
     /// Which changes were touched after `since`: a shortcut that saves reading every document whenever anything was applied. The
     /// default knows nothing, and then every document is looked at.
     fn touched(&self, since: Revision) -> Touched {

@@ -12,6 +12,7 @@
 //!
 //! It decides nothing: `sync` does.
 
+mod applied;
 mod claim;
 mod cloud;
 mod host;

@@ -109,7 +109,8 @@ impl ProposeService {
         if let Some((scope, to)) = rollback(&call.command.body) {
             let looked = self.rights.look(sender)?;
             if looked.allowed.cluster != Some(Role::Admin) {
-                self.check_rollback(looked, scope, to, deadline).await?;
+                // Boxed, or every command would carry room for it.
+                Box::pin(self.check_rollback(looked, scope, to, deadline)).await?;
             }
         }
         let span = Proposal::begin(&call.command.body, self.parent);

@@ -195,15 +195,15 @@ impl LocalKey {
     ///
     /// # Errors
     /// As [`LocalKey::seal`].
-    pub fn seal_each<'a, T, C: AsRef<[u8]> + 'a>(
+    pub fn seal_each<'a, T, C: AsRef<[u8]> + 'a, P: AsRef<[u8]> + 'a>(
         &'a self,
         records: &'a [T],
-        encode: fn(&T) -> (C, Vec<u8>),
+        encode: fn(&T) -> (C, P),
     ) -> Result<impl Iterator<Item = Result<Vec<u8>, LocalKeyError>> + 'a, LocalKeyError> {
         let mut nonces = vec![[0; NONCE_BYTES]; records.len()];
         random::fill(nonces.as_flattened_mut())?;
         let encoded = records.iter().map(encode).zip(nonces);
-        Ok(encoded.map(|((context, plaintext), nonce)| self.seal_with(nonce, context.as_ref(), &plaintext)))
+        Ok(encoded.map(|((context, plaintext), nonce)| self.seal_with(nonce, context.as_ref(), plaintext.as_ref())))
     }
 
     fn seal_with(&self, nonce: [u8; NONCE_BYTES], context: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, LocalKeyError> {

@@ -155,6 +155,14 @@ pub enum Fact {
 }
 
 impl Fact {
+    /// Whether it changes only the runtime state of a task, and so no byte of its file.
+    #[must_use]
+    pub fn is_runtime_only(&self) -> bool {
+        matches!(self, Self::TaskSet { mark: None, .. } | Self::Claimed { mark: None, .. } | Self::Released)
+    }
+}
+
+impl Fact {
     /// What the types of events are called, as a filter names them.
     pub const NAMES: [&str; 35] = [
         "project-created",

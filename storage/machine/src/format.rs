@@ -115,6 +115,11 @@ pub fn encode_record(record: Option<&Record>) -> Vec<u8> {
     encode(RECORD_FORMAT, &record)
 }
 
+/// Appends the bytes of [`encode_record`].
+pub fn append_record(bytes: &mut Vec<u8>, record: Option<&Record>) {
+    append(bytes, RECORD_FORMAT, &record);
+}
+
 /// The record in `bytes`; `None` = deleted.
 ///
 /// # Errors
@@ -126,7 +131,9 @@ pub fn decode_record(bytes: &[u8]) -> Result<Option<Record>, FormatError> {
 /// An outcome as bytes.
 #[must_use]
 pub fn encode_outcome(outcome: &Outcome) -> Vec<u8> {
-    encode(OUTCOME_FORMAT, outcome)
+    let mut bytes = Vec::with_capacity(USUAL_OUTCOME_BYTES);
+    append(&mut bytes, OUTCOME_FORMAT, outcome);
+    bytes
 }
 
 /// The outcome in `bytes`.
@@ -144,6 +151,11 @@ pub fn encode_provenance(provenance: &Provenance) -> Vec<u8> {
     encode(PROVENANCE_FORMAT, provenance)
 }
 
+/// Appends the bytes of [`encode_provenance`].
+pub fn append_provenance(bytes: &mut Vec<u8>, provenance: &Provenance) {
+    append(bytes, PROVENANCE_FORMAT, provenance);
+}
+
 /// The provenance in `bytes`.
 ///
 /// # Errors
@@ -158,6 +170,11 @@ pub fn encode_fact(fact: &Fact) -> Vec<u8> {
     encode(FACT_FORMAT, fact)
 }
 
+/// Appends the bytes of [`encode_fact`].
+pub fn append_fact(bytes: &mut Vec<u8>, fact: &Fact) {
+    append(bytes, FACT_FORMAT, fact);
+}
+
 /// The fact in `bytes`.
 ///
 /// # Errors
@@ -168,11 +185,19 @@ pub fn decode_fact(bytes: &[u8]) -> Result<Fact, FormatError> {
 
 /// Room for a task with a note, so that its buffer needn't grow.
 const USUAL_BYTES: usize = 512;
+/// The same for an outcome.
+const USUAL_OUTCOME_BYTES: usize = 16;
 
 pub(crate) fn encode<T: Serialize>(version: u16, value: &T) -> Vec<u8> {
     let mut bytes = Vec::with_capacity(USUAL_BYTES);
+    append(&mut bytes, version, value);
+    bytes
+}
+
+fn append<T: Serialize>(bytes: &mut Vec<u8>, version: u16, value: &T) {
     bytes.extend_from_slice(&version.to_be_bytes());
-    postcard::to_extend(value, bytes).expect("invariant: memory is the only sink and every length is known")
+    *bytes = postcard::to_extend(value, std::mem::take(bytes))
+        .expect("invariant: memory is the only sink and every length is known");
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(what: &'static str, known: u16, bytes: &[u8]) -> Result<T, FormatError> {

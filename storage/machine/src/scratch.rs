@@ -7,17 +7,19 @@
 //!   view           the state at the revision before
 //! ```
 //!
-//! Invariants: `places` holds exactly the address of every record in `latest`; a refused command leaves no row and no ordinal.
+//! Invariants: `places`, once it is asked for, holds exactly the address of every record in `latest`; a refused command leaves no row and no ordinal.
 
 use crate::decide::{Decided, Halt};
 use crate::digest::Digest;
 use crate::event::{Event, Fact, RowChange};
 use crate::evolve::evolve;
+use crate::format;
 use crate::id::{EventId, ORDINALS_MAX, RecordId, Revision};
 use crate::order_key::fold;
 use crate::outcome::Reject;
 use crate::record::Kind;
 use crate::view::{Changed, Stored, View};
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -25,6 +27,10 @@ use std::sync::Arc;
 /// An order and the record that stands there.
 type Standing = (Vec<u8>, RecordId);
 type Address = (Kind, RecordId, Vec<u8>, RecordId);
+
+fn address(id: RecordId, stored: &Stored) -> Address {
+    (stored.kind, stored.parent, stored.order.clone(), id)
+}
 
 /// A row whose record is still shared with the [`Scratch`] that made it.
 pub(crate) struct Made {
@@ -51,8 +57,10 @@ pub(crate) struct Scratch<'v, V: View> {
     ordinal_at_start: u32,
     rows: Vec<Made>,
     latest: BTreeMap<RecordId, Arc<Stored>>,
-    places: BTreeSet<Address>,
+    places: OnceCell<BTreeSet<Address>>,
     before: BTreeMap<RecordId, Option<Arc<Stored>>>,
+    /// Reused for each record that is hashed.
+    encoded: Vec<u8>,
 }
 
 impl<'v, V: View> Scratch<'v, V> {
@@ -64,8 +72,9 @@ impl<'v, V: View> Scratch<'v, V> {
             ordinal_at_start: 0,
             rows: Vec::new(),
             latest: BTreeMap::new(),
-            places: BTreeSet::new(),
+            places: OnceCell::new(),
             before: BTreeMap::new(),
+            encoded: Vec::new(),
         }
     }
 
@@ -83,8 +92,13 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     /// Each record that the command touched counts as it is now and not as it was, however often it was touched.
-    fn digest_after(&self, mut digest: Digest) -> Digest {
-        let of = |id, stored: &Stored| stored.record.as_ref().map_or(Digest::ZERO, |record| Digest::of_row(id, record));
+    fn digest_after(&mut self, mut digest: Digest) -> Digest {
+        let mut of = |id, stored: &Stored| {
+            let Some(record) = &stored.record else { return Digest::ZERO };
+            self.encoded.clear();
+            format::append_record(&mut self.encoded, Some(record));
+            Digest::of_encoded_row(id, &self.encoded)
+        };
         for (&id, before) in &self.before {
             if let Some(before) = before {
                 digest = digest.remove(of(id, before));
@@ -142,14 +156,21 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     fn set(&mut self, id: RecordId, stored: Option<Arc<Stored>>) {
-        let address = |stored: &Stored| (stored.kind, stored.parent, stored.order.clone(), id);
-        if let Some(old) = self.latest.remove(&id) {
-            self.places.remove(&address(&old));
+        if let Some(places) = self.places.get_mut() {
+            if let Some(old) = self.latest.get(&id) {
+                places.remove(&address(id, old));
+            }
+            places.extend(stored.as_ref().map(|new| address(id, new)));
         }
-        if let Some(new) = stored {
-            self.places.insert(address(&new));
-            self.latest.insert(id, new);
-        }
+        match stored {
+            Some(new) => self.latest.insert(id, new),
+            None => self.latest.remove(&id),
+        };
+    }
+
+    /// Most entries set fields and never ask.
+    fn places(&self) -> &BTreeSet<Address> {
+        self.places.get_or_init(|| self.latest.iter().map(|(id, stored)| address(*id, stored)).collect())
     }
 
     /// The newest version of a record as it was when the command began.
@@ -180,7 +201,7 @@ impl<'v, V: View> Scratch<'v, V> {
         let mut changed = self.view.changed(kind, parent, revision).map_err(Halt::View)?;
         changed.retain(|each| !self.latest.contains_key(&each.id));
         let from = (kind, parent, Vec::new(), RecordId::ROOT);
-        let here = self.places.range(from..).take_while(|place| (place.0, place.1) == (kind, parent));
+        let here = self.places().range(from..).take_while(|place| (place.0, place.1) == (kind, parent));
         for (_, _, _, id) in here {
             let Some(now) = self.latest.get(id).filter(|now| now.version.revision() > revision) else { continue };
             let then = self.view.get_at(*id, revision).map_err(Halt::View)?;
@@ -194,7 +215,7 @@ impl<'v, V: View> Scratch<'v, V> {
     pub(crate) fn find(&self, kind: Kind, parent: RecordId, order: &[u8]) -> Decided<Option<RecordId>, V> {
         let from = (kind, parent, order.to_vec(), RecordId::ROOT);
         let here = self
-            .places
+            .places()
             .range(from..)
             .take_while(|place| (place.0, place.1, place.2.as_slice()) == (kind, parent, order));
         for (_, _, _, id) in here {
@@ -237,7 +258,7 @@ impl<'v, V: View> Scratch<'v, V> {
             Some(order) => Bound::Excluded((kind, parent, order.to_vec(), last)),
             None => Bound::Included((kind, parent, Vec::new(), RecordId::ROOT)),
         };
-        let place = self.places.range((from, Bound::Unbounded)).next();
+        let place = self.places().range((from, Bound::Unbounded)).next();
         place.filter(|place| (place.0, place.1) == (kind, parent)).map(|place| (place.2.clone(), place.3))
     }
 
@@ -246,7 +267,7 @@ impl<'v, V: View> Scratch<'v, V> {
         let mut all = self.view.children(kind, parent).map_err(Halt::View)?;
         all.retain(|(_, id)| !self.latest.contains_key(id));
         let from = (kind, parent, Vec::new(), RecordId::ROOT);
-        for (_, _, order, id) in self.places.range(from..).take_while(|place| (place.0, place.1) == (kind, parent)) {
+        for (_, _, order, id) in self.places().range(from..).take_while(|place| (place.0, place.1) == (kind, parent)) {
             if self.latest.get(id).is_some_and(|stored| stored.record.is_some()) {
                 all.push((order.clone(), *id));
             }
@@ -259,7 +280,7 @@ impl<'v, V: View> Scratch<'v, V> {
     pub(crate) fn count(&self, kind: Kind, parent: RecordId) -> Decided<usize, V> {
         let mut count = self.view.count(kind, parent).map_err(Halt::View)?;
         let from = (kind, parent, Vec::new(), RecordId::ROOT);
-        for (_, _, _, id) in self.places.range(from..).take_while(|place| (place.0, place.1) == (kind, parent)) {
+        for (_, _, _, id) in self.places().range(from..).take_while(|place| (place.0, place.1) == (kind, parent)) {
             let below = self.view.get(*id).map_err(Halt::View)?;
             count -= usize::from(below.is_some_and(|stored| stored.record.is_some()));
             count += usize::from(self.latest.get(id).is_some_and(|stored| stored.record.is_some()));
@@ -272,7 +293,7 @@ impl<'v, V: View> Scratch<'v, V> {
         let mut alike = self.view.alike(kind, parent, folded).map_err(Halt::View)?;
         alike.retain(|(_, id)| !self.latest.contains_key(id));
         let from = (kind, parent, Vec::new(), RecordId::ROOT);
-        for (_, _, order, id) in self.places.range(from..).take_while(|place| (place.0, place.1) == (kind, parent)) {
+        for (_, _, order, id) in self.places().range(from..).take_while(|place| (place.0, place.1) == (kind, parent)) {
             let is_live = self.latest.get(id).is_some_and(|stored| stored.record.is_some());
             if is_live && fold(&String::from_utf8_lossy(order)) == folded {
                 alike.push((order.clone(), *id));

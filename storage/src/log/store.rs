@@ -147,7 +147,7 @@ impl LogHandle {
 pub struct LogStore {
     shared: Arc<Shared>,
     /// Taken when the store is dropped.
-    queue: Option<mpsc::Sender<Submitted>>,
+    queue: Option<mpsc::Sender<Vec<Submitted>>>,
     room: Arc<Semaphore>,
     thread: Option<JoinHandle<()>>,
 }
@@ -318,10 +318,8 @@ impl LogStore {
         } else {
             self.shared.take_deferred(|_| true)
         };
-        for submitted in deferred.into_iter().chain([submitted]) {
-            queue.send(submitted).map_err(|_| Arc::new(LogError::Closed))?;
-        }
-        Ok(())
+        // As one message, or the writer wakes for the first and writes it alone.
+        queue.send(deferred.into_iter().chain([submitted]).collect()).map_err(|_| Arc::new(LogError::Closed))
     }
 
     /// Submits a job and waits until it is on disk.

@@ -79,7 +79,7 @@ impl std::fmt::Debug for Submitted {
 pub(crate) struct Writer {
     pub io: Box<dyn LogIo>,
     pub shared: Arc<Shared>,
-    pub queue: Receiver<Submitted>,
+    pub queue: Receiver<Vec<Submitted>>,
     /// The last batch written, and its last log id.
     pub number: u64,
     pub last: Option<LogId>,
@@ -122,15 +122,15 @@ impl Writer {
         if self.promise.synced_through < self.number { IDLE } else { FREE_SPACE_PERIOD }
     }
 
-    fn work(&mut self, first: Submitted) {
-        let mut jobs = vec![first];
-        let mut bytes = jobs.iter().map(|submitted| submitted.job.bytes()).sum::<usize>();
+    fn work(&mut self, mut jobs: Vec<Submitted>) {
+        let bytes_of = |jobs: &[Submitted]| jobs.iter().map(|submitted| submitted.job.bytes()).sum::<usize>();
+        let mut bytes = bytes_of(&jobs);
         while bytes < BATCH_BYTES_MAX
             && jobs.len() < BATCH_JOBS_MAX
             && let Ok(next) = self.queue.try_recv()
         {
-            bytes += next.job.bytes();
-            jobs.push(next);
+            bytes += bytes_of(&next);
+            jobs.extend(next);
         }
         let outcome = match self.shared.fatal() {
             Some(error) => Err(error),
@@ -241,7 +241,7 @@ impl Writer {
         if let Some(mut submitted) = self.shared.take_deferred(is_written) {
             // Its log may have gone on meanwhile: what this batch ends with is what was written before it.
             submitted.last = written;
-            self.work(submitted);
+            self.work(vec![submitted]);
         }
         self.rest();
     }

@@ -131,6 +131,9 @@ pub(super) fn is_whole(path: &Path) -> Result<bool, SnapshotError> {
     Ok(trailer == *hasher.finalize().as_bytes())
 }
 
+/// A snapshot goes to the disk in such pieces while it is written, so that no sync of the log waits behind all of it.
+const UNSYNCED_BYTES_MAX: usize = 4 << 20;
+
 /// Seals parts into a file.
 struct Sink<'a> {
     path: &'a Path,
@@ -138,6 +141,7 @@ struct Sink<'a> {
     ring: &'a KeyRing,
     lineage: &'a Lineage,
     file: BufWriter<fs::File>,
+    unsynced: usize,
     hasher: blake3::Hasher,
 }
 
@@ -149,7 +153,13 @@ impl PartSink for Sink<'_> {
         let length = u32::try_from(sealed.len()).ok().filter(|length| *length <= SEALED_CHUNK_BYTES_MAX);
         let length = length.expect("invariant: an envelope adds a few hundred bytes to a chunk");
         self.write_raw(&length.to_be_bytes())?;
-        self.write_raw(&sealed)
+        self.write_raw(&sealed)?;
+        self.unsynced += sealed.len();
+        if self.unsynced >= UNSYNCED_BYTES_MAX {
+            self.unsynced = 0;
+            self.file.get_ref().sync_data().map_err(SnapshotError::file("sync", self.path))?;
+        }
+        Ok(())
     }
 
     fn too_large(&self, what: &'static str) -> SnapshotError {
@@ -166,7 +176,7 @@ impl<'a> Sink<'a> {
     ) -> Result<Self, SnapshotError> {
         let file = fs::File::create(path).map_err(SnapshotError::file("create", path))?;
         let file = BufWriter::with_capacity(PART_BYTES, file);
-        let mut sink = Self { path, id, ring, lineage, file, hasher: blake3::Hasher::new() };
+        let mut sink = Self { path, id, ring, lineage, file, unsynced: 0, hasher: blake3::Hasher::new() };
         sink.write_raw(MAGIC)?;
         sink.write_raw(&FORMAT.to_be_bytes())?;
         sink.write_raw(&id)?;

@@ -10,6 +10,7 @@ use zyflow_machine::outcome::Outcome;
 use zyflow_machine::view::Stored;
 
 use super::database;
+use super::encoded::Encoded;
 use super::entry::{Change, Entry, EntryPayload, Position, Row};
 use super::error::TablesError;
 use super::forget::{self, Forgetting};
@@ -68,10 +69,14 @@ impl Shared {
         self.publish(&change)?;
         self.say_rights(applier.machine.rights());
         self.enqueue(&mut applier, &change);
+        let is_edit = change.rows.iter().any(|row| !row.fact.is_runtime_only());
         // The change before the revision: whoever sees the revision move must find the change that moved it. Fails only where
         // nobody listens.
         drop(self.changes.send(change));
         self.applied.send_replace(revision);
+        if is_edit {
+            self.edited.send_replace(());
+        }
         Ok(outcomes)
     }
 
@@ -143,16 +148,19 @@ impl Shared {
 
     /// Hands an applied entry to the writer.
     fn enqueue(&self, applier: &mut Applier, change: &Arc<Change>) {
-        let size = Size::of(change);
+        let encoded = Encoded::of(change);
+        let size = Size::of(change, &encoded);
         applier.backlog = applier.backlog.plus(size);
         self.backlog.show(applier.backlog);
         let is_first = applier.open.is_none();
         let open = applier.open.get_or_insert_with(|| OpenGroup {
             changes: Vec::new(),
+            encoded: Vec::new(),
             size: Size::default(),
             since: Instant::now(),
         });
         open.changes.push(Arc::clone(change));
+        open.encoded.push(encoded);
         open.size = open.size.plus(size);
         let is_full = open.size.ops >= self.config.flush_ops_max;
         if is_full {

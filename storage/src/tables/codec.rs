@@ -24,6 +24,7 @@ use zyflow_machine::view::Stored;
 use super::entry::Row;
 use super::error::TablesError;
 use super::forget::Masks;
+use super::group::GroupRow;
 
 const BODY_FORMAT: u16 = 1;
 
@@ -100,13 +101,16 @@ impl Codec {
     /// The bodies of rows, in their order.
     pub(crate) fn seal_rows<'a>(
         &'a self,
-        rows: &'a [&'a Arc<Row>],
+        rows: &'a [GroupRow<'a>],
     ) -> Result<impl Iterator<Item = Result<Vec<u8>, TablesError>> + 'a, TablesError> {
-        let sealed =
-            self.key.seal_each(rows, |row| (row_context(row.stored.version, row.id, row.previous), encode(row)));
+        let sealed = self
+            .key
+            .seal_each(rows, |row| (row_context(row.columns.version, row.columns.id, row.columns.previous), row.body));
         let sealed = sealed.map_err(|source| sealing("seal", format!("{} versions", rows.len()), source))?;
         Ok(rows.iter().zip(sealed).map(|(row, body)| {
-            body.map_err(|source| sealing("seal", format!("version {} of {}", row.stored.version, row.id), source))
+            body.map_err(|source| {
+                sealing("seal", format!("version {} of {}", row.columns.version, row.columns.id), source)
+            })
         }))
     }
 
@@ -180,7 +184,9 @@ impl Body {
 
     /// The body of a row that is made elsewhere than by applying.
     pub(crate) fn of_row(row: &Row) -> Self {
-        Self { plain: encode(row) }
+        let mut plain = Vec::new();
+        append_body(&mut plain, row);
+        Self { plain }
     }
 
     pub(crate) fn plain(&self) -> &[u8] {
@@ -206,7 +212,8 @@ impl Body {
         texts.clean_fact(&mut fact);
         let mut provenance = format::decode_provenance(parts.provenance).map_err(undecodable("a provenance"))?;
         texts.clean_provenance(&mut provenance);
-        let clean = assemble(parts.kind, parts.parent, &order, (record.as_ref(), &fact, &provenance));
+        let mut clean = Vec::with_capacity(self.plain.len());
+        assemble(&mut clean, parts.kind, parts.parent, &order, (record.as_ref(), &fact, &provenance));
         Ok((clean != self.plain).then_some(Self { plain: clean }))
     }
 
@@ -241,32 +248,36 @@ fn undecodable(what: &'static str) -> impl FnOnce(format::FormatError) -> Tables
     move |source| TablesError::Undecodable { what: what.to_owned(), source }
 }
 
-fn encode(row: &Row) -> Vec<u8> {
+/// Appends the body of a row.
+pub(super) fn append_body(out: &mut Vec<u8>, row: &Row) {
     let stored = &row.stored;
-    assemble(stored.kind, stored.parent, &stored.order, (stored.record.as_ref(), &row.fact, &row.provenance))
+    assemble(out, stored.kind, stored.parent, &stored.order, (stored.record.as_ref(), &row.fact, &row.provenance));
 }
 
 fn assemble(
+    out: &mut Vec<u8>,
     kind: Kind,
     parent: RecordId,
     order: &[u8],
     (record, fact, provenance): (Option<&Record>, &Fact, &Provenance),
-) -> Vec<u8> {
-    let record = format::encode_record(record);
-    let fact = format::encode_fact(fact);
-    let provenance = format::encode_provenance(provenance);
-    let mut out = Vec::with_capacity(32 + order.len() + record.len() + fact.len() + provenance.len());
+) {
     out.extend_from_slice(&BODY_FORMAT.to_be_bytes());
     out.push(kind.code());
     out.extend_from_slice(&parent.to_u64().to_be_bytes());
-    for part in [order, &record, &fact] {
-        let length =
-            u32::try_from(part.len()).expect("invariant: the machine's limits keep every part far below 4 GiB");
-        out.extend_from_slice(&length.to_be_bytes());
-        out.extend_from_slice(part);
-    }
-    out.extend_from_slice(&provenance);
-    out
+    append_part(out, |out| out.extend_from_slice(order));
+    append_part(out, |out| format::append_record(out, record));
+    append_part(out, |out| format::append_fact(out, fact));
+    format::append_provenance(out, provenance);
+}
+
+/// Appends what `append` does, behind its length.
+fn append_part(out: &mut Vec<u8>, append: impl FnOnce(&mut Vec<u8>)) {
+    let place = out.len()..out.len() + size_of::<u32>();
+    out.resize(place.end, 0);
+    append(out);
+    let length =
+        u32::try_from(out.len() - place.end).expect("invariant: the machine's limits keep every part far below 4 GiB");
+    out[place].copy_from_slice(&length.to_be_bytes());
 }
 
 fn parse(plain: &[u8]) -> Option<Parts<'_>> {

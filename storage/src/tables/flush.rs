@@ -3,41 +3,37 @@
 //! Every version is appended; of each record that changed, the head is written once, as it is after the last of them. Its
 //! place is written only where it changed, because that is what its index costs.
 
-use std::collections::BTreeMap;
 use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::Path;
-use std::sync::Arc;
 
 use rusqlite::{Connection, Transaction, TransactionBehavior};
 use zyflow_machine::event::Fact;
-use zyflow_machine::id::{RecordId, SessionId};
+use zyflow_machine::id::SessionId;
 use zyflow_machine::planted::{Bug, is_planted};
 use zyflow_machine::record::{Record, Status};
 
 use super::codec::Codec;
-use super::entry::Row;
+use super::encoded::Columns;
 use super::error::TablesError;
 use super::forget;
-use super::group::Group;
+use super::group::{Group, NewHead};
 use super::schema::{meta, put_meta, to_sql};
 use super::state::SavedState;
 
-/// What a transaction does to the head of one record.
-struct HeadWrite<'a> {
-    newest: &'a Arc<Row>,
-    is_new: bool,
-    is_moved: bool,
-}
-
-/// Writes a group: all of it or nothing.
-pub(crate) fn write_group(connection: &mut Connection, codec: &Codec, group: &Group) -> Result<(), TablesError> {
+/// Writes a group with its [`Group::heads`]: all of it or nothing.
+pub(crate) fn write_group(
+    connection: &mut Connection,
+    codec: &Codec,
+    group: &Group,
+    heads: &[NewHead<'_>],
+) -> Result<(), TablesError> {
     let transaction = connection
         .transaction_with_behavior(TransactionBehavior::Immediate)
         .map_err(TablesError::sqlite("begin a transaction"))?;
-    let heads = append_versions(&transaction, codec, group)?;
+    append_versions(&transaction, codec, group)?;
     if !(is_planted(Bug::RowMissing) && group.state.revision().0.is_multiple_of(8)) {
-        write_heads(&transaction, codec, &heads)?;
+        write_heads(&transaction, codec, heads)?;
     }
     for (id, session) in &group.sessions {
         write_session(&transaction, codec, *id, session.as_deref())?;
@@ -89,45 +85,29 @@ pub(crate) fn write_session(
     written.map(drop).map_err(TablesError::sqlite("write a session"))
 }
 
-fn append_versions<'a>(
-    transaction: &Transaction<'_>,
-    codec: &Codec,
-    group: &'a Group,
-) -> Result<BTreeMap<RecordId, HeadWrite<'a>>, TablesError> {
+fn append_versions(transaction: &Transaction<'_>, codec: &Codec, group: &Group) -> Result<(), TablesError> {
     let failed = || TablesError::sqlite("append a version");
     let mut append = transaction
         .prepare_cached("INSERT INTO versions (version, id, previous, body) VALUES (?1, ?2, ?3, ?4)")
         .map_err(failed())?;
-    let mut heads: BTreeMap<RecordId, HeadWrite<'a>> = BTreeMap::new();
-    let rows: Vec<&Arc<Row>> = group.changes.iter().flat_map(|change| &change.rows).collect();
-    for (&row, body) in rows.iter().zip(codec.seal_rows(&rows)?) {
-        let body = body?;
-        let previous = row.previous.map(|previous| to_sql(previous.to_u64()));
-        append
-            .execute((to_sql(row.stored.version.to_u64()), to_sql(row.id.to_u64()), previous, body))
-            .map_err(failed())?;
-        let head =
-            heads.entry(row.id).or_insert(HeadWrite { newest: row, is_new: row.previous.is_none(), is_moved: false });
-        head.newest = row;
-        head.is_moved |= moves(&row.fact);
+    let rows: Vec<_> = group.rows().collect();
+    for (row, body) in rows.iter().zip(codec.seal_rows(&rows)?) {
+        let Columns { version, id, previous, .. } = *row.columns;
+        let previous = previous.map(|previous| to_sql(previous.to_u64()));
+        append.execute((to_sql(version.to_u64()), to_sql(id.to_u64()), previous, body?)).map_err(failed())?;
     }
-    Ok(heads)
+    Ok(())
 }
 
-fn write_heads(
-    transaction: &Transaction<'_>,
-    codec: &Codec,
-    heads: &BTreeMap<RecordId, HeadWrite<'_>>,
-) -> Result<(), TablesError> {
+fn write_heads(transaction: &Transaction<'_>, codec: &Codec, heads: &[NewHead<'_>]) -> Result<(), TablesError> {
     let failed = || TablesError::sqlite("write the head of a record");
     let mut update = transaction
         .prepare_cached("UPDATE head SET live = ?2, status = ?3, version = ?4 WHERE id = ?1")
         .map_err(failed())?;
-    for (id, head) in heads {
-        let stored = &head.newest.stored;
-        let is_live = stored.record.is_some();
-        let (key, version) = (to_sql(id.to_u64()), to_sql(stored.version.to_u64()));
-        let status = status_of(stored.record.as_ref());
+    for head in heads {
+        let Columns { version, id, status, is_live, .. } = *head.newest.columns;
+        let (key, version) = (to_sql(id.to_u64()), to_sql(version.to_u64()));
+        let stored = &head.newest.row.stored;
         let place = || codec.place(stored.kind, stored.parent, &stored.order);
         let written = if head.is_new {
             let parent = to_sql(stored.parent.to_u64());

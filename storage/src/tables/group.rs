@@ -8,9 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Instant;
 
-use zyflow_machine::id::SessionId;
+use zyflow_machine::id::{RecordId, SessionId};
 
-use super::entry::{Change, weight};
+use super::encoded::{Columns, Encoded};
+use super::entry::{Change, Row, weight};
 use super::forget::Forgetting;
 use super::state::SavedState;
 
@@ -20,6 +21,8 @@ const OPS_PER_ENTRY: usize = 1;
 /// Entries that are still being gathered.
 pub(crate) struct OpenGroup {
     pub(crate) changes: Vec<Arc<Change>>,
+    /// One for each change.
+    pub(crate) encoded: Vec<Encoded>,
     pub(crate) size: Size,
     pub(crate) since: Instant,
 }
@@ -27,12 +30,59 @@ pub(crate) struct OpenGroup {
 /// Entries that go into one transaction, with all that moves with them.
 pub(crate) struct Group {
     pub(crate) changes: Vec<Arc<Change>>,
+    /// One for each change.
+    pub(crate) encoded: Vec<Encoded>,
     pub(crate) size: Size,
     pub(crate) state: SavedState,
     /// Sessions that changed; `None` = deleted.
     pub(crate) sessions: Vec<(SessionId, Option<Vec<u8>>)>,
     /// All that is to be forgotten, where one of the entries says so.
     pub(crate) forgetting: Option<Vec<Forgetting>>,
+}
+
+impl Group {
+    /// Its rows, in version order.
+    pub(crate) fn rows(&self) -> impl Iterator<Item = GroupRow<'_>> {
+        self.changes.iter().zip(&self.encoded).flat_map(|(change, encoded)| {
+            let rows = change.rows.iter().zip(&encoded.columns);
+            rows.map(|(row, columns)| GroupRow { row, columns, body: &encoded.bodies[columns.body.clone()] })
+        })
+    }
+
+    /// What it does to each record, in the order of their ids.
+    pub(crate) fn heads(&self) -> Vec<NewHead<'_>> {
+        let mut heads = Vec::with_capacity(self.size.ops);
+        heads.extend(self.rows().map(|newest| {
+            let Columns { id, previous, is_moved, .. } = *newest.columns;
+            NewHead { id, newest, is_new: previous.is_none(), is_moved }
+        }));
+        // Stable: the rows of one record stay in version order.
+        heads.sort_by_key(|head| head.id);
+        heads.dedup_by(|later, kept| {
+            let is_same = later.id == kept.id;
+            if is_same {
+                (kept.newest, kept.is_moved) = (later.newest, kept.is_moved || later.is_moved);
+            }
+            is_same
+        });
+        heads
+    }
+}
+
+/// What a group does to the head of one record.
+pub(crate) struct NewHead<'a> {
+    pub(crate) id: RecordId,
+    pub(crate) newest: GroupRow<'a>,
+    pub(crate) is_new: bool,
+    pub(crate) is_moved: bool,
+}
+
+/// A row with its encoding.
+#[derive(Clone, Copy)]
+pub(crate) struct GroupRow<'a> {
+    pub(crate) row: &'a Row,
+    pub(crate) columns: &'a Columns,
+    pub(crate) body: &'a [u8],
 }
 
 /// How much is waiting.
@@ -43,8 +93,9 @@ pub(crate) struct Size {
 }
 
 impl Size {
-    pub(crate) fn of(change: &Change) -> Self {
-        Self { ops: OPS_PER_ENTRY + change.rows.len(), bytes: change.rows.iter().map(|row| weight(row)).sum() }
+    pub(crate) fn of(change: &Change, encoded: &Encoded) -> Self {
+        let rows: usize = change.rows.iter().map(|row| weight(row)).sum();
+        Self { ops: OPS_PER_ENTRY + change.rows.len(), bytes: rows + encoded.bodies.capacity() }
     }
 
     pub(crate) fn plus(self, other: Self) -> Self {

@@ -15,9 +15,11 @@
 //! the last row was dropped: readers put a row there only if nothing was dropped since they looked ([`Overlay::drops`]) and
 //! nothing newer is here. Chains are in version order.
 
+use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
 
+use smallvec::SmallVec;
 use zyflow_machine::id::{ClusterTime, EventId, RecordId, Revision};
 use zyflow_machine::record::Retention;
 use zyflow_machine::view::is_gone;
@@ -71,12 +73,18 @@ pub(crate) struct Overlay {
     flushed: Revision,
     /// As of the newest applied entry.
     retention: Retention,
-    chains: HashMap<RecordId, Vec<Arc<Row>>, HashIds>,
+    chains: HashMap<RecordId, Chain, HashIds>,
     members: HashMap<Family, BTreeSet<RecordId>, HashIds>,
     families: Families,
     drops: u64,
     /// Applied changes with rows that SQLite hasn't got, in order.
     recent: VecDeque<Arc<Change>>,
+}
+
+/// The versions of one record. It has what is needed to find and drop them, so that the rows themselves needn't be fetched from memory.
+struct Chain {
+    family: Family,
+    rows: SmallVec<[(Revision, Arc<Row>); 1]>,
 }
 
 /// What the overlay knows about a record at a revision.
@@ -153,11 +161,11 @@ impl Overlay {
             let stored = &row.stored;
             let family = (stored.kind, stored.parent);
             self.families.follow(family, row.id, &stored.order, stored.record.is_some(), revision);
-            let chain = self.chains.entry(row.id).or_default();
-            if chain.is_empty() {
+            let chain = self.chains.entry(row.id).or_insert_with(|| {
                 self.members.entry(family).or_default().insert(row.id);
-            }
-            chain.push(Arc::clone(row));
+                Chain { family, rows: SmallVec::new() }
+            });
+            chain.rows.push((revision, Arc::clone(row)));
         }
     }
 
@@ -191,14 +199,12 @@ impl Overlay {
     pub(crate) fn drop_flushed(&mut self, ids: &[RecordId], revision: Revision) -> Vec<Arc<Row>> {
         let mut dropped = Vec::with_capacity(ids.len());
         for id in ids {
-            let Some(chain) = self.chains.get_mut(id) else { continue };
-            let flushed = chain.partition_point(|row| row.stored.version.revision() <= revision);
-            dropped.extend(chain.drain(..flushed));
-            if chain.is_empty()
-                && let Some(row) = dropped.last()
-            {
-                self.chains.remove(id);
-                let family = (row.stored.kind, row.stored.parent);
+            let Entry::Occupied(mut chain) = self.chains.entry(*id) else { continue };
+            let rows = &mut chain.get_mut().rows;
+            let flushed = rows.partition_point(|(made, _)| *made <= revision);
+            dropped.extend(rows.drain(..flushed).map(|(_, row)| row));
+            if rows.is_empty() {
+                let family = chain.remove().family;
                 if let Some(members) = self.members.get_mut(&family) {
                     members.remove(id);
                     if members.is_empty() {
@@ -236,8 +242,8 @@ impl Overlay {
 
     /// All versions that are here up to `at`, oldest first, and what has the older ones.
     pub(crate) fn look_chain(&self, id: RecordId, at: Revision) -> (Vec<Arc<Row>>, Arc<Base>) {
-        let chain = self.chains.get(&id).map_or(&[][..], Vec::as_slice);
-        let known = chain.iter().filter(|row| row.stored.version.revision() <= at).cloned().collect();
+        let chain = self.chains.get(&id).into_iter().flat_map(|chain| &chain.rows);
+        let known = chain.filter(|(made, _)| *made <= at).map(|(_, row)| Arc::clone(row)).collect();
         (known, Arc::clone(&self.base))
     }
 
@@ -270,7 +276,7 @@ impl Overlay {
     pub(crate) fn look_past(&self, family: Family, at: Revision) -> KnownPast {
         let (base, rows) = self.look_members(family, at);
         let members = self.members.get(&family).into_iter().flatten();
-        let oldest = members.filter_map(|id| Some((*id, self.chains.get(id)?.first()?)));
+        let oldest = members.filter_map(|id| Some((*id, &self.chains.get(id)?.rows.first()?.1)));
         let replaced =
             oldest.filter(|(_, row)| row.stored.version.revision() > at).map(|(id, row)| (id, row.previous)).collect();
         let newest = self.families.newest(family);
@@ -340,9 +346,8 @@ impl Overlay {
     ) {
         // A later change would be here still (nothing past `at` was dropped), as a member with a later version.
         let is_same_base = Arc::ptr_eq(base, &self.base) && self.retention.horizon == horizon;
-        let is_later = |id: &RecordId| {
-            self.chains.get(id).and_then(|chain| chain.last()).is_some_and(|row| row.stored.version.revision() > at)
-        };
+        let is_later =
+            |id: &RecordId| self.chains.get(id).and_then(|chain| chain.rows.last()).is_some_and(|(made, _)| *made > at);
         let is_changed = self.members.get(&family).is_some_and(|members| members.iter().any(is_later));
         if is_same_base && self.flushed <= at && !is_changed {
             self.families.keep(family, Arc::clone(siblings));
@@ -355,8 +360,8 @@ fn time_of(change: &Change) -> Option<ClusterTime> {
     change.rows.first().map(|row| row.provenance.time)
 }
 
-fn newest(chain: &[Arc<Row>], at: Revision) -> Option<&Arc<Row>> {
-    chain.iter().rev().find(|row| row.stored.version.revision() <= at)
+fn newest(chain: &Chain, at: Revision) -> Option<&Arc<Row>> {
+    chain.rows.iter().rev().find(|(made, _)| *made <= at).map(|(_, row)| row)
 }
 
 #[cfg(test)]

@@ -53,6 +53,7 @@ pub(crate) struct Shared {
     /// Tells the writer that there is a group to close, or one that is closed.
     pub(crate) wake: Notify,
     pub(crate) applied: watch::Sender<Revision>,
+    pub(crate) edited: watch::Sender<()>,
     pub(crate) flushed: watch::Sender<Revision>,
     pub(crate) changes: broadcast::Sender<Arc<Change>>,
     fatal: watch::Sender<Option<Arc<TablesError>>>,
@@ -97,6 +98,7 @@ impl Shared {
             is_rewritten: AtomicBool::new(database.forgetting.is_empty()),
             wake: Notify::new(),
             applied: watch::Sender::new(revision),
+            edited: watch::Sender::new(()),
             flushed: watch::Sender::new(revision),
             changes: broadcast::Sender::new(SUBSCRIBER_LAG_MAX),
             fatal: watch::Sender::new(None),
@@ -194,6 +196,7 @@ impl Applier {
         let sessions = self.machine.take_dirty_sessions();
         self.closed.push_back(Group {
             changes: open.changes,
+            encoded: open.encoded,
             size: open.size,
             state,
             sessions,

@@ -37,7 +37,8 @@ type FoldedPlace = (String, Arc<[u8]>, RecordId);
 pub(crate) struct Siblings {
     /// Whether a record lives, by its place. Orders of deleted and of live records may be equal (a file made anew).
     by_order: BTreeMap<(Arc<[u8]>, RecordId), bool>,
-    orders: HashMap<RecordId, Arc<[u8]>, HashIds>,
+    /// The same by record.
+    orders: HashMap<RecordId, (Arc<[u8]>, bool), HashIds>,
     /// How many live.
     live: usize,
     /// The live ones by their order in one letter case, once somebody has asked for that.
@@ -57,15 +58,14 @@ impl Siblings {
 
     /// Is the record there, with that order and life?
     pub(crate) fn has(&self, id: RecordId, order: &[u8], is_live: bool) -> bool {
-        let at = self.orders.get(&id).filter(|known| ***known == *order);
-        at.is_some_and(|order| self.by_order.get(&(Arc::clone(order), id)) == Some(&is_live))
+        self.orders.get(&id).is_some_and(|(known, lives)| *lives == is_live && **known == *order)
     }
 
     /// Puts a record to its place.
     pub(crate) fn set(&mut self, id: RecordId, order: &[u8], is_live: bool) {
         self.remove(id);
         let order: Arc<[u8]> = order.into();
-        self.orders.insert(id, Arc::clone(&order));
+        self.orders.insert(id, (Arc::clone(&order), is_live));
         if is_live {
             self.live += 1;
             if let Some(folded) = self.folded.get_mut() {
@@ -82,7 +82,7 @@ impl Siblings {
 
     /// Forgets a record.
     pub(crate) fn remove(&mut self, id: RecordId) {
-        let Some(order) = self.orders.remove(&id) else { return };
+        let Some((order, _)) = self.orders.remove(&id) else { return };
         if let Some(folded) = self.folded.get_mut() {
             folded.remove(&(folded_order(&order), Arc::clone(&order), id));
         }

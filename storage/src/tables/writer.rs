@@ -16,13 +16,12 @@ use std::time::Instant;
 use rusqlite::Connection;
 use tokio::sync::{mpsc, watch};
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::view::Stored;
 
 use super::database::{self, Database};
 use super::error::TablesError;
 use super::flush::write_group;
 use super::forget::{self, Forgetting, Rewriting};
-use super::group::{Group, Size};
+use super::group::{Group, GroupRow, NewHead, Size};
 use super::kept::KeptDigests;
 use super::overlay::Base;
 use super::purge::Purge;
@@ -215,17 +214,18 @@ impl Writer {
 
     fn write(&mut self, group: &Group) -> Result<(), TablesError> {
         let began = Instant::now();
-        write_group(&mut self.connection, &self.shared.codec, group)?;
+        let heads = group.heads();
+        write_group(&mut self.connection, &self.shared.codec, group, &heads)?;
         self.shared.config.commit_time.record(began.elapsed());
-        let rows = group.changes.iter().rev().flat_map(|change| change.rows.iter().rev());
-        if let Some(retention) = rows.into_iter().find_map(|row| row.retention()) {
+        if let Some(retention) = group.encoded.iter().rev().find_map(|entry| entry.retention) {
             self.purge.horizon = retention.horizon;
         }
         if let Some(forgetting) = &group.forgetting {
             self.rewriting = Rewriting::of(forgetting.clone());
         }
         let revision = group.state.revision();
-        let ids = self.fill_cache(group)?;
+        self.fill_cache(group, &heads)?;
+        let ids: Vec<RecordId> = heads.iter().map(|head| head.id).collect();
         // Before anything is dropped: readers take it that all later rows are in the overlay.
         self.shared.overlay_mut()?.mark_flushed(revision);
         for ids in ids.chunks(DROPPED_AT_ONCE) {
@@ -242,31 +242,27 @@ impl Writer {
 
     /// Puts what is in SQLite now into the cache, before the overlay drops it; and what that replaces, which is opened already, among
     /// the past versions: the recent past is what is asked for most.
-    fn fill_cache(&self, group: &Group) -> Result<Vec<RecordId>, TablesError> {
+    fn fill_cache(&self, group: &Group, heads: &[NewHead<'_>]) -> Result<(), TablesError> {
         let base = self.shared.overlay()?.base();
-        let rows = || group.changes.iter().flat_map(|change| &change.rows);
         // Before the cache: whoever finds a version there finds its link.
         base.past
             .links
             .write()
             .map_err(|_| TablesError::Poisoned)?
-            .extend(rows().map(|row| (row.stored.version, row.previous)));
-        let keeps_past = group.size.ops <= KEEPS_PAST_OPS_MAX;
-        let mut newest: BTreeMap<RecordId, &Arc<Stored>> = BTreeMap::new();
-        for row in rows() {
-            if let Some(replaced) = newest.insert(row.id, &row.stored)
-                && keeps_past
-            {
-                base.past.keep(replaced);
+            .extend(group.rows().map(|row| (row.columns.version, row.columns.previous)));
+        if group.size.ops <= KEEPS_PAST_OPS_MAX {
+            let mut newest = BTreeMap::new();
+            for GroupRow { row, .. } in group.rows() {
+                if let Some(replaced) = newest.insert(row.id, &row.stored).cloned().or_else(|| base.cache.peek(&row.id))
+                {
+                    base.past.keep(&replaced);
+                }
             }
         }
-        for (id, stored) in &newest {
-            if keeps_past && let Some(replaced) = base.cache.peek(id) {
-                base.past.keep(&replaced);
-            }
-            base.cache.insert(*id, Arc::clone(stored));
+        for head in heads {
+            base.cache.insert(head.id, Arc::clone(&head.newest.row.stored));
         }
-        Ok(newest.into_keys().collect())
+        Ok(())
     }
 
     /// Deletes texts that this node has forgotten everywhere.
@@ -326,6 +322,7 @@ impl Writer {
         self.rewriting = Rewriting::of(database.forgetting);
         self.shared.generation.store(database.generation, Ordering::Relaxed);
         self.shared.applied.send_replace(revision);
+        self.shared.edited.send_replace(());
         self.shared.flushed.send_replace(revision);
         self.shared.room.notify_all();
         database::remove_others(&self.shared.config.dir, Some(database.generation))
@@ -379,10 +376,10 @@ fn answer<T>(shared: &Shared, reply: &Reply<T>, result: Result<T, TablesError>) 
 }
 
 /// Lets the threads that answer clients go first. Where the system refuses, it is only slower.
-fn yield_to_others(nice: i32) {
+pub(crate) fn yield_to_others(nice: i32) {
     let thread = rustix::thread::gettid();
     if let Err(error) = rustix::process::setpriority_process(Some(thread), nice) {
-        tracing::warn!(%error, nice, "the tables' writer runs at normal priority");
+        tracing::warn!(%error, nice, "background work runs at normal priority");
     }
 }
 

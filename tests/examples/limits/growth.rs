@@ -1,10 +1,10 @@
-//! A cluster with many tasks and five events for each, beside one with a tenth of both. They are measured in turn.
+//! A cluster with many tasks, five events for each, and two checkouts of many files, beside one with a tenth of all. They are measured in turn.
 
-use anyhow::Context;
+use anyhow::{Context, ensure};
 use zyflow_machine::id::RecordId;
 use zyflow_tests::plenty::fill;
 use zyflow_tests::usage::memory_mib;
-use zyflow_tests::{Harness, median, plans};
+use zyflow_tests::{Harness, check, median, plans};
 
 use super::edit;
 
@@ -12,6 +12,11 @@ const ROUNDS: usize = 5;
 
 /// Edits of each task before anything is measured.
 const EDITS_EACH: usize = 4;
+
+/// The checkouts have a file for so many tasks of the cluster.
+const TASKS_FOR_A_FILE: usize = 100;
+
+const CHECKOUTS: [&str; 2] = ["1", "2"];
 
 const EDITS_A_ROUND: usize = 50_000;
 
@@ -55,14 +60,26 @@ impl Grown {
         let harness = Harness::start(3).await?;
         let tasks = fill(harness.cluster.client(), count).await?;
         edit(&harness, &tasks, 0..count * EDITS_EACH).await?;
+        let [from, to] = CHECKOUTS.map(|node| harness.folder().join(node));
+        let files = count / TASKS_FOR_A_FILE;
+        eprintln!("syncing {files} files");
+        plans::make(&from, files)?;
+        std::fs::create_dir(&to)?;
+        check(&harness.zyflow(&["project", "create", "many"])?, 0, &[]);
+        for (node, folder) in CHECKOUTS.into_iter().zip([&from, &to]) {
+            plans::bind(&harness, node, folder)?;
+            plans::settled(&harness).await?;
+        }
+        ensure!(plans::count(&to.join("openspec/changes"))? == files, "files are missing");
         Ok(Self { harness, tasks })
     }
 
     async fn measure(&self, round: usize) -> anyhow::Result<[f64; FIGURES.len()]> {
         let Self { harness, tasks } = self;
         let first = tasks.len() * EDITS_EACH + round * EDITS_A_ROUND;
+        let [from, to] = CHECKOUTS.map(|node| harness.folder().join(node).join("openspec/changes/plan-0/tasks.md"));
         Ok([
-            plans::save_ms(harness, 1).await?,
+            plans::save_ms_between(&from, &to).await?,
             harness.rate(&["--seconds", "1", "--clients", "1"])?,
             harness.rate(&["--seconds", "2", "--clients", "64"])?,
             harness.rate(&["--seconds", "1", "--clients", "64", "--read", "linearizable"])?,

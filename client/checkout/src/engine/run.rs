@@ -1,14 +1,13 @@
 //! The loop: what happens goes to the rules, and what they ask of the cluster is proposed.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
-use zyflow_machine::id::Revision;
 
+use super::applied::Applied;
 use super::claim::Claim;
 use super::host::{Here, open_parts};
 use super::{Error, Seams, Wishes, cloud};
@@ -19,10 +18,6 @@ use crate::status::CheckoutStatus;
 use crate::sync::flight::{Landed, Sent};
 use crate::sync::{Event, Rest, Rules};
 
-/// After a look at what the cluster applied, the next one comes not before this, so that a thousand writes to other files in a
-/// second cost two hundred looks. The first after a pause is immediate.
-const APPLIED_GAP: Duration = Duration::from_millis(5);
-
 /// A running checkout.
 pub(super) struct Engine<C> {
     rules: Rules<C, Here>,
@@ -32,9 +27,7 @@ pub(super) struct Engine<C> {
     author: Arc<str>,
     /// Commands on their way.
     flights: JoinSet<Landed>,
-    applied: watch::Receiver<Revision>,
-    /// When the next move of `applied` is looked at at the earliest.
-    applied_from: Instant,
+    applied: Applied,
     wishes: watch::Receiver<Wishes>,
     status: watch::Sender<CheckoutStatus>,
     /// What people are told is older than what is known.
@@ -52,12 +45,6 @@ enum Next {
     Stop,
 }
 
-/// Waits until `from` and then for a change.
-async fn changed_after(applied: &mut watch::Receiver<Revision>, from: Instant) -> Result<(), watch::error::RecvError> {
-    sleep_until(from).await;
-    applied.changed().await
-}
-
 impl<C: Cluster> Engine<C> {
     pub(super) fn open(
         config: Config,
@@ -68,7 +55,7 @@ impl<C: Cluster> Engine<C> {
     ) -> Result<Self, Error> {
         let root = Root::open(&config.root).map_err(|source| Error::Root { root: config.root.clone(), source })?;
         let claim = Claim::new(&config.root)?;
-        let applied = cluster.applied();
+        let applied = Applied::new(cluster.applied(), cluster.edited());
         let asked = *wishes.borrow();
         let parts = open_parts(&config, root, wishes.clone(), seams)?;
         Ok(Self {
@@ -79,7 +66,6 @@ impl<C: Cluster> Engine<C> {
             cluster,
             flights: JoinSet::new(),
             applied,
-            applied_from: Instant::now(),
             wishes,
             status,
             is_unpublished: false,
@@ -121,10 +107,7 @@ impl<C: Cluster> Engine<C> {
             () = stop.cancelled() => return Next::Stop,
             hint = self.rules.disk.watcher.next() => Event::Hint(hint),
             Some(Ok(landed)) = self.flights.join_next() => Event::Landed(Box::new(landed)),
-            Ok(()) = changed_after(&mut self.applied, self.applied_from) => {
-                self.applied_from = Instant::now() + APPLIED_GAP;
-                Event::Applied
-            }
+            Ok(()) = self.applied.next() => Event::Applied,
             Ok(()) = self.wishes.changed() => Event::Wish(*self.wishes.borrow_and_update()),
             () = sleep_until(due) => return Next::Timer,
         };

@@ -209,7 +209,9 @@ impl Field {
         loop {
             let mut left = Vec::with_capacity(awaited.len());
             for mut other in awaited {
-                if other.has(edited.as_bytes())? {
+                // Between the first and the last one, it is enough to know that one is missing.
+                let matters = first.is_none() || left.is_empty();
+                if matters && other.has(edited.as_bytes())? {
                     first.get_or_insert_with(|| saved.elapsed());
                 } else {
                     left.push(other);

@@ -68,7 +68,11 @@ fn a_backlog_of_large_rows_is_bounded_by_bytes() {
             done.send(()).unwrap();
         });
         assert!(waiting.recv_timeout(Duration::from_millis(300)).is_err(), "a megabyte is waiting");
-        assert!(tables.backlog_ops() < 80, "that is about thirty notes of 16 KB, kept twice: {}", tables.backlog_ops());
+        assert!(
+            tables.backlog_ops() < 80,
+            "that is about sixteen notes of 16 KB, kept four times: {}",
+            tables.backlog_ops()
+        );
         durable.send_replace(Some(u64::MAX));
         waiting.recv_timeout(Duration::from_secs(30)).unwrap();
     });
