@@ -132,7 +132,7 @@ impl Place {
     #[must_use]
     pub fn discover(root: &Path) -> Option<Self> {
         let (top, place) = root.ancestors().find_map(|folder| Some((folder, Self::at(&folder.join(".git"))?)))?;
-        let device = |folder: &Path| crate::platform::identity_at(folder).ok().map(|(device, _)| device);
+        let device = |folder: &Path| platform::identity_at(folder).ok().map(|(device, _)| device);
         let below = root.ancestors().take_while(|folder| *folder != top);
         let is_beyond = below.filter_map(device).any(|own| device(top).is_some_and(|its| its != own));
         (!is_beyond || crosses_file_systems()).then_some(place)
