@@ -38,6 +38,7 @@ mod put;
 mod rest;
 mod rounds;
 mod runtime;
+mod searched;
 mod sides;
 mod taken;
 mod undone;

@@ -30,11 +30,15 @@ pub enum Bug {
     FileInParts,
     /// A file left over from debugging has tasks in clear.
     TextInClear,
+    /// A task that was deleted is forgotten at once, so that its line comes back as a new task.
+    TombstoneTooEarly,
+    /// A node that gets a snapshot goes on without the sessions in it.
+    SnapshotWithoutSessions,
 }
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 14] = [
         Self::LogNotSynced,
         Self::StaleRead,
         Self::ExpectedIgnored,
@@ -47,6 +51,8 @@ impl Bug {
         Self::NoSecondLook,
         Self::FileInParts,
         Self::TextInClear,
+        Self::TombstoneTooEarly,
+        Self::SnapshotWithoutSessions,
     ];
 
     /// Its name on a command line.
@@ -65,6 +71,8 @@ impl Bug {
             Self::NoSecondLook => "no-second-look",
             Self::FileInParts => "file-in-parts",
             Self::TextInClear => "text-in-clear",
+            Self::TombstoneTooEarly => "tombstone-too-early",
+            Self::SnapshotWithoutSessions => "snapshot-without-sessions",
         }
     }
 }

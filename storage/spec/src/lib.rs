@@ -63,7 +63,7 @@ pub use edit::{EditError, Target, add_task, move_task, remove_task, reworded, ro
 pub use encoding::{DecodeError, Encoding, FILE_BYTES_MAX, OtherEnds, decode, encode, has_conflict_markers};
 pub use express::{Expression, express};
 pub use facts::{FACT_BYTES_MAX, FACT_VALUES_MAX, TaskFacts, facts};
-pub use likeness::{common_places, common_words, holds_words_of, is_reworded, without_format};
+pub use likeness::{common_places, common_words, holds_words_of, is_reworded, share_a_reference, without_format};
 pub use merge::{
     Conflict, ConflictClass, ConflictField, Merge, Settled, SettledConflict, Severity, Strategies, Strategy, TextMerge,
     UnknownField, UnknownStrategy, merge_text, merge3, settle, severity,

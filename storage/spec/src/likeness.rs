@@ -12,6 +12,28 @@ const TELLING_WORDS_MIN: usize = 4;
 /// Pairs of words compared for what two texts have in common, about a page against a page; of larger ones the common beginning.
 const COMMON_CELLS_MAX: usize = 1 << 18;
 
+/// Words of a title among which references are looked for: each is compared with each.
+const REFERENCE_WORDS_MAX: usize = 64;
+
+/// Digits that make a word a reference: fewer are in `v2` and `utf16`.
+const REFERENCE_DIGITS_MIN: usize = 3;
+
+/// Whether two titles name the same ticket or the like, as `#4711` or `SHOP-204`; `None` = one of them names none.
+#[must_use]
+pub fn share_a_reference(one: &str, other: &str) -> Option<bool> {
+    let has_any = references(one).next().is_some() && references(other).next().is_some();
+    has_any.then(|| references(one).any(|reference| references(other).any(|found| found == reference)))
+}
+
+/// The first words of a title that begin with a letter or `#` and end with several digits, without the punctuation around them.
+fn references(title: &str) -> impl Iterator<Item = &str> {
+    let words = title.split_whitespace().take(REFERENCE_WORDS_MAX);
+    words.map(|word| word.trim_matches(|symbol: char| !symbol.is_alphanumeric() && symbol != '#')).filter(|word| {
+        let digits = word.bytes().rev().take_while(u8::is_ascii_digit).count();
+        digits >= REFERENCE_DIGITS_MIN && word.starts_with(|first: char| first.is_alphabetic() || first == '#')
+    })
+}
+
 /// Whether `new` may be a rewording of `old`: they share most of their words, or all of a long enough old one are left.
 #[must_use]
 pub fn is_reworded(old: &str, new: &str) -> bool {
@@ -95,6 +117,19 @@ mod tests {
         assert!(is_reworded("write the log file", "write the log file twice and read it back before the next one"));
         assert!(!is_reworded("written by A", "written by B"));
         assert!(!is_reworded("write it", "write it twice and read it back before the next one"));
+    }
+
+    #[test]
+    fn a_reference_is_a_name_with_a_long_number() {
+        for (one, other, expected) in [
+            ("fix the crash (#4711)", "#4711: mend it", Some(true)),
+            ("SHOP-204 and SHOP-205", "close SHOP-205.", Some(true)),
+            ("fix the crash #4711", "fix the crash #4712", Some(false)),
+            ("fix the crash #4711", "fix the crash", None),
+            ("plan 2026 with v2 by 2026-12-24", "plan 2026 with v2 by 2026-12-24", None),
+        ] {
+            assert_eq!(share_a_reference(one, other), expected, "{one} / {other}");
+        }
     }
 
     #[test]

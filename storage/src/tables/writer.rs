@@ -15,7 +15,9 @@ use std::time::Instant;
 
 use rusqlite::Connection;
 use tokio::sync::{mpsc, watch};
+use zyflow_machine::Machine;
 use zyflow_machine::id::{RecordId, Revision};
+use zyflow_machine::planted::{Bug, is_planted};
 
 use super::database::{self, Database};
 use super::error::TablesError;
@@ -302,6 +304,10 @@ impl Writer {
         assert!(position >= applier.position, "a database that is behind never replaces one");
         let mut replacement = Applier::new(&database)?;
         replacement.is_stopped = applier.is_stopped;
+        if is_planted(Bug::SnapshotWithoutSessions) {
+            let whole = &replacement.machine;
+            replacement.machine = Machine::begin_at(revision, whole.cluster_time(), whole.rows_digest(), whole.level());
+        }
         database::make_current(&self.shared.config.dir, database.generation)?;
         let base = Base::new(&self.shared.config, &database.path).above(database.undone.clone());
         self.shared.overlay_mut()?.replace(base, revision, database.retention);

@@ -14,7 +14,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zyflow_machine::command::{BlockOp, NewBlock};
 use zyflow_machine::id::RecordId;
-use zyflow_spec::{Block, BlockKind, Content, is_reworded};
+use zyflow_machine::planted::{Bug, is_planted};
+use zyflow_spec::{Block, BlockKind, Content, is_reworded, share_a_reference};
 
 use super::Shown;
 
@@ -44,7 +45,7 @@ pub(super) fn revive(
     mut known: BTreeSet<RecordId>,
 ) -> Vec<BlockOp> {
     let mut new: Vec<(usize, Block)> = ops.iter().enumerate().filter_map(|(at, op)| Some((at, task(op)?))).collect();
-    if new.is_empty() {
+    if new.is_empty() || is_planted(Bug::TombstoneTooEarly) {
         return ops;
     }
     let mut found: BTreeMap<usize, RecordId> = BTreeMap::new();
@@ -121,13 +122,16 @@ fn equal(new: &[(usize, Block)], gone: &[Gone<'_>], key: &Key) -> BTreeMap<usize
     pairs.collect()
 }
 
-/// The same for lines whose words have changed a little under the same number, where each is the only one that the other could be.
+/// The same for lines whose words have changed a little under the same number and ticket, where each is the only one that the other could be.
 fn reworded(new: &[(usize, Block)], gone: &[Gone<'_>]) -> BTreeMap<usize, RecordId> {
     if new.len() > REWORDED_MAX || gone.len() > REWORDED_MAX {
         return BTreeMap::new();
     }
     let is_it = |block: &Block, gone: &Gone<'_>| {
-        block.explicit_id() == gone.block.explicit_id() && is_reworded(gone.block.title(), block.title())
+        let (old, new) = (gone.block.title(), block.title());
+        block.explicit_id() == gone.block.explicit_id()
+            && is_reworded(old, new)
+            && share_a_reference(old, new) != Some(false)
     };
     let only = |(at, block): &(usize, Block)| {
         let mut could = gone.iter().filter(|gone| is_it(block, gone));

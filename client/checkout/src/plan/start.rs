@@ -81,7 +81,7 @@ const GONE: Weights = Weights { clairvoyant: 1, restored: 2 };
 /// A mark or a place: two people do tick the same box.
 const MARK: Weights = Weights { clairvoyant: 1, restored: 1 };
 
-/// The newest shown texts, among which a start is looked for first: weighing all costs the square of their number.
+/// The newest shown texts, among which a start is looked for first: all of them may be sixteen times as much to read.
 const NEAR_MAX: usize = 16;
 
 /// The shown text that `local` was made from. `shown` is oldest first and not empty.
@@ -131,7 +131,7 @@ fn choose_among(shown: &[Shown], local: &Document, local_text: &str, origin: Ori
         return Start { index: newest, reason: Reason::Newest };
     }
     let evidence = Evidence::gather(shown, local);
-    let costs: Vec<(u32, usize)> = candidates.into_iter().map(|index| (evidence.cost(index), index)).collect();
+    let costs: Vec<(u32, usize)> = evidence.costs(&candidates).into_iter().zip(candidates).collect();
     let least = costs.iter().map(|(cost, _)| *cost).min().unwrap_or_default();
     let cheapest = costs.iter().filter(|(cost, _)| *cost == least).map(|(_, index)| *index);
     // What is hidden or shown again is one edit, though a block goes for it and another comes.
@@ -216,14 +216,25 @@ impl<'a> Evidence<'a> {
         }
     }
 
-    fn cost(&self, start: usize) -> u32 {
-        let ids: BTreeSet<RecordId> = self.shown.iter().flat_map(|reading| reading.keys().copied()).collect();
-        let hidden = self.hidden(start);
-        let counted = ids.iter().filter(|id| !hidden.contains(id));
-        let fields = counted.map(|id| self.cost_of(*id, start)).fold(0, u32::saturating_add);
-        // One move changes what stands before three blocks, so all places together count once.
-        let place = ids.iter().map(|id| self.cost_of_place(*id, start)).max().unwrap_or_default();
-        fields.saturating_add(place)
+    /// What speaks against each of these starts. Every line of every text is looked at once, however many starts there are.
+    fn costs(&self, starts: &[usize]) -> Vec<u32> {
+        let hidden: Vec<BTreeSet<RecordId>> = starts.iter().map(|start| self.hidden(*start)).collect();
+        let (mut sums, mut places) = (vec![0_u32; starts.len()], vec![0_u32; starts.len()]);
+        let mut readings: Vec<_> = self.shown.iter().map(|reading| reading.iter().peekable()).collect();
+        while let Some(id) = readings.iter_mut().filter_map(|reading| Some(*reading.peek()?.0)).min() {
+            let of_block = readings.iter_mut().map(|reading| reading.next_if(|(next, _)| **next == id));
+            let fields: Vec<Option<&Fields<'_>>> = of_block.map(|found| found.map(|(_, fields)| fields)).collect();
+            let local = self.local.get(&id);
+            let (of_fields, of_place) = (self.costs_of_fields(&fields, local), self.costs_of_place(&fields, local));
+            for (at, start) in starts.iter().enumerate() {
+                if !hidden[at].contains(&id) {
+                    sums[at] = sums[at].saturating_add(of_fields[*start]);
+                }
+                // One move changes what stands before three blocks, so all places together count once.
+                places[at] = places[at].max(of_place[*start]);
+            }
+        }
+        sums.into_iter().zip(places).map(|(sum, place)| sum.saturating_add(place)).collect()
     }
 
     /// Whether the save has a mark that a writer here made after the text at `start`: an old buffer has it by chance only.
@@ -254,59 +265,72 @@ impl<'a> Evidence<'a> {
         gone.into_iter().filter(|(_, kind, text)| is_same(*kind, text)).map(|(id, ..)| id).collect()
     }
 
-    fn cost_of_place(&self, id: RecordId, start: usize) -> u32 {
-        let places: Vec<_> = self.shown.iter().map(|reading| reading.get(&id).map(|fields| fields.after)).collect();
-        match (self.local.get(&id), places[start]) {
-            (Some(local), Some(_)) if local.kind != BlockKind::Blank => {
-                self.weigh(&places, &Some(local.after), start, MARK)
-            }
-            (Some(_) | None, Some(_) | None) => 0,
+    /// What the place of one block costs a start at each shown text; `fields` are the block in each of them, and `local` in the saved one.
+    fn costs_of_place(&self, fields: &[Option<&Fields<'_>>], local: Option<&Fields<'_>>) -> Vec<u32> {
+        match local.filter(|local| local.kind != BlockKind::Blank) {
+            Some(local) => self.weigh_field(fields, MARK, |shown| shown.after == local.after),
+            None => vec![0; fields.len()],
         }
     }
 
-    fn cost_of(&self, id: RecordId, start: usize) -> u32 {
-        let fields: Vec<Option<&Fields<'_>>> = self.shown.iter().map(|reading| reading.get(&id)).collect();
-        let local = self.local.get(&id);
-        let is_blank = fields.iter().flatten().any(|fields| fields.kind == BlockKind::Blank);
-        if is_blank {
-            return 0;
+    /// The same for whether it is there, its words and its mark.
+    fn costs_of_fields(&self, fields: &[Option<&Fields<'_>>], local: Option<&Fields<'_>>) -> Vec<u32> {
+        if fields.iter().flatten().any(|fields| fields.kind == BlockKind::Blank) {
+            return vec![0; fields.len()];
         }
-        let exists: Vec<Option<bool>> = fields.iter().map(|fields| Some(fields.is_some())).collect();
-        let weights = if local.is_some() { WORDS } else { GONE };
-        let mut cost = if self.is_pasted_again(&fields, local.is_some(), start) {
-            0
-        } else {
-            self.weigh(&exists, &Some(local.is_some()), start, weights)
+        let is_shown: Vec<bool> = fields.iter().map(Option::is_some).collect();
+        let Some(local) = local else {
+            return self.weigh(&is_shown.iter().map(|is_shown| !is_shown).collect::<Vec<_>>(), GONE);
         };
-        if let (Some(local), Some(_)) = (local, fields[start]) {
-            let words: Vec<_> = fields.iter().map(|f| f.map(|f| (f.kind, f.lead, f.text))).collect();
-            let marks: Vec<_> = fields.iter().map(|f| f.map(|f| f.mark)).collect();
-            cost += self.weigh(&words, &Some((local.kind, local.lead, local.text)), start, WORDS);
-            cost += self.weigh(&marks, &Some(local.mark), start, MARK);
+        let mut costs = self.weigh(&is_shown, WORDS);
+        let has_words =
+            |shown: &Fields<'_>| (shown.kind, shown.lead, shown.text) == (local.kind, local.lead, local.text);
+        let words = self.weigh_field(fields, WORDS, has_words);
+        let marks = self.weigh_field(fields, MARK, |shown| shown.mark == local.mark);
+        // A line that a writer here had taken away is there again: whoever cut it pastes it.
+        let mut is_pasted_again = false;
+        for (start, cost) in costs.iter_mut().enumerate() {
+            if is_shown[start] {
+                (*cost, is_pasted_again) = (words[start] + marks[start], false);
+            } else if start > 0 && is_shown[start - 1] {
+                is_pasted_again = is_taken_here(&is_shown[..=start], &self.hands);
+            }
+            if is_pasted_again {
+                *cost = 0;
+            }
         }
-        cost
+        costs
     }
 
-    /// Whether a line is there again that a writer here had taken away: whoever cut it pastes it.
-    fn is_pasted_again(&self, fields: &[Option<&Fields<'_>>], is_there: bool, start: usize) -> bool {
-        let is_shown: Vec<bool> = fields[..=start].iter().map(Option::is_some).collect();
-        is_there && is_taken_here(&is_shown, &self.hands)
+    /// [`Evidence::weigh`] for a field of a block, which costs nothing where a start hasn't got the block.
+    fn weigh_field(
+        &self,
+        fields: &[Option<&Fields<'_>>],
+        weights: Weights,
+        is_as_saved: impl Fn(&Fields<'_>) -> bool,
+    ) -> Vec<u32> {
+        let same: Vec<bool> = fields.iter().map(|fields| fields.is_some_and(&is_as_saved)).collect();
+        let costs = self.weigh(&same, weights).into_iter().zip(fields);
+        costs.map(|(cost, fields)| if fields.is_some() { cost } else { 0 }).collect()
     }
 
-    /// What the value `local` of one field costs a start at `start`; `values` are that field in each shown text.
-    #[expect(clippy::ref_option, reason = "compared with the options in `values`")]
-    fn weigh<V: PartialEq>(&self, values: &[Option<V>], local: &Option<V>, start: usize, weights: Weights) -> u32 {
-        if values[start] == *local {
-            return 0;
-        }
-        if let Some(older) = values[..start].iter().rposition(|value| value == local) {
-            let replaced = (older + 1..=start).find(|index| values[*index] != *local);
-            return match replaced.map(|index| self.by[index]) {
-                Some(By::Us | By::Crossing | By::Found) => weights.restored,
-                Some(By::Writer) | None => 0,
-            };
-        }
-        if values[start + 1..].contains(local) { weights.clairvoyant } else { 0 }
+    /// What a value of the saved text costs a start at each shown text; `same` says which of them have that value.
+    fn weigh(&self, same: &[bool], weights: Weights) -> Vec<u32> {
+        // Until a text has it, only a later one can have had it. From then on it counts who replaced it last.
+        let mut cost = if same.contains(&true) { weights.clairvoyant } else { 0 };
+        let at = |start: usize| {
+            if same[start] {
+                return 0;
+            }
+            if start > 0 && same[start - 1] {
+                cost = match self.by[start] {
+                    By::Us | By::Crossing | By::Found => weights.restored,
+                    By::Writer => 0,
+                };
+            }
+            cost
+        };
+        (0..same.len()).map(at).collect()
     }
 }
 
@@ -405,7 +429,10 @@ pub(super) fn ids_of(shown: &[Shown], local: &Document) -> Vec<Option<RecordId>>
     let union = union(shown);
     let titles: BTreeMap<RecordId, &str> = union.iter().map(|known| (known.id, known.block.title())).collect();
     let mut by_content: BTreeMap<String, Vec<RecordId>> = BTreeMap::new();
-    for known in shown.iter().rev().flat_map(|each| &each.text.blocks) {
+    let mut later: BTreeMap<RecordId, &Block> = BTreeMap::new();
+    // Most lines are the same from one text to the next.
+    let all = shown.iter().rev().flat_map(|each| &each.text.blocks);
+    for known in all.filter(|known| later.insert(known.id, &known.block) != Some(&known.block)) {
         let same = by_content.entry(known.block.print()).or_default();
         if !same.contains(&known.id) {
             same.push(known.id);

@@ -561,3 +561,15 @@ fn an_old_buffer_that_brings_a_pasted_line_in_its_older_words_is_told() {
     let told = |saved| unseen::maybe_twice(&base, &cluster, &merge3(&base, &parse(&tasks(saved)), &cluster).ops).len();
     assert_eq!(["open,the,old,queue a b", "close,the,new,list a b"].map(told), [1, 0]);
 }
+
+#[test]
+fn a_new_task_with_another_ticket_number_is_not_one_that_was_deleted() {
+    let is_revived = |words: &str| {
+        let shown = shown(&["me a review,the,old,papers,#4711", "me a"], &mut Texts::new());
+        let block = new_block(&parse(&tasks(words)).blocks[0]);
+        let ops = vec![BlockOp::Insert { after: zyflow_machine::command::Anchor::Start, block }];
+        let ops = remembered::revive(ops, &BTreeMap::new(), [&[], &shown], BTreeSet::new());
+        matches!(ops[0], BlockOp::Revive { .. })
+    };
+    assert_eq!(["sign,the,old,papers,#4711", "review,the,old,papers,#4712"].map(is_revived), [true, false]);
+}

@@ -156,7 +156,8 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         let head = || self.head.commit().cloned().flatten().filter(|_| source == Source::Head && !is_saved);
         let Some(from) = &jump.from.clone().or_else(head) else { return Ok(Pulled::Edit) };
         let Some(git) = &mut self.git else { return Ok(Pulled::Edit) };
-        let before = match git.text_at(from, path, &touched(&self.files))? {
+        let before = git.text_at(from, path, &touched(&self.files))?;
+        let before = match before {
             Some(before) => self.past(path, change, &before)?,
             None => None,
         };

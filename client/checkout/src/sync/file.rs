@@ -21,6 +21,7 @@ use super::head::{Jump, Renderings};
 use super::host::{Clock as _, Disk as _, Host, Memory as _};
 use super::other_folder::Folder;
 use super::rounds::Rounds;
+use super::searched::Searched;
 use crate::base::Record;
 use crate::cluster::Cluster;
 use crate::config::Timing;
@@ -58,6 +59,8 @@ pub(super) struct File {
     pub(super) jump: Option<Jump>,
     /// The cluster's texts that this run has seen.
     pub(super) renderings: Renderings,
+    /// And those that were read in search of one.
+    pub(super) searched: Searched,
     /// How often other programs have changed it back.
     pub(super) rounds: Rounds,
     /// The path that its change has now, where that is another.
@@ -157,6 +160,7 @@ impl File {
             absence: None,
             jump: None,
             renderings: Renderings::new(),
+            searched: Searched::default(),
             rounds: Rounds::default(),
             moved_to: None,
             abandoned: None,

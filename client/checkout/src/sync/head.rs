@@ -293,22 +293,30 @@ impl<C: Cluster, H: Host> Rules<C, H> {
 
     /// `text` as the cluster had it once: among the shown texts, those that this run has seen, or those that the cluster still
     /// knows.
-    pub(super) fn past(&self, path: &FilePath, change: RecordId, text: &str) -> Result<Option<Shown>, ClusterError> {
+    pub(super) fn past(
+        &mut self,
+        path: &FilePath,
+        change: RecordId,
+        text: &str,
+    ) -> Result<Option<Shown>, ClusterError> {
         let Some(file) = self.files.get(path) else { return Ok(None) };
         if let Some(past) = file.record.shown.iter().rfind(|past| past.text.text() == text) {
             return Ok(Some(past.clone()));
         }
         let seen = file.renderings.get(blake3::hash(text.as_bytes()).as_bytes()).copied();
-        let revisions = match seen {
-            Some(revision) => vec![revision],
-            None => self.cluster.revisions(change, RENDERINGS_MAX)?,
-        };
-        for revision in revisions {
-            if let Some(known) = self.text_at(change, revision).filter(|known| known.text() == text) {
-                return Ok(Some(Shown { text: known, by: By::Us }));
+        let found = if let Some(revision) = seen {
+            self.text_at(change, revision).filter(|known| known.text() == text)
+        } else {
+            let revisions = self.cluster.revisions(change, RENDERINGS_MAX)?;
+            let searched = self.files.get_mut(path).map(|file| std::mem::take(&mut file.searched));
+            let mut searched = searched.unwrap_or_default();
+            let found = searched.find((change, &revisions), text, |revision| self.text_at(change, revision));
+            if let Some(file) = self.files.get_mut(path) {
+                file.searched = searched;
             }
-        }
-        Ok(None)
+            found
+        };
+        Ok(found.map(|text| Shown { text, by: By::Us }))
     }
 
     /// Remembers what the cluster's text of a file was.

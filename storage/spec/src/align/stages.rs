@@ -7,6 +7,7 @@ use similar::{Algorithm, DiffOp, capture_diff_slices};
 
 use super::matcher::{Item, Matcher};
 use crate::block::{Block, BlockKind};
+use crate::likeness::share_a_reference;
 use crate::words::hash;
 
 /// Candidates looked at for one block among others of the same name or words; further ones are taken in order.
@@ -267,7 +268,8 @@ fn near_likeness(old: BlockKind, new: BlockKind, is_alone: bool) -> Option<usize
     (old == new).then_some(if is_alone { likeness::ALONE } else { likeness::NEAR })
 }
 
-/// Blocks that are very alike anywhere, found by the rare words that they share.
+/// Blocks that are very alike anywhere, found by the rare words that they share. The same ticket number says as much as the same neighbours, and
+/// another one makes it another task.
 fn far_pairs(matcher: &Matcher<'_>) -> Vec<Pair> {
     let mut olds_of_word: BTreeMap<u64, Vec<usize>> = BTreeMap::new();
     for old in matcher.free_old() {
@@ -295,7 +297,12 @@ fn far_pairs(matcher: &Matcher<'_>) -> Vec<Pair> {
                 continue;
             };
             let likeness = other.likeness(item);
-            if likeness >= likeness::FAR {
+            let needed = match share_a_reference(other.title, item.title) {
+                Some(true) => likeness::NEAR,
+                None => likeness::FAR,
+                Some(false) => continue,
+            };
+            if likeness >= needed {
                 let score = Reverse(score(matcher, old, new, likeness));
                 pairs.push(Pair { score, distance: old.abs_diff(new), old, new });
             }

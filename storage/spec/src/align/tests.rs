@@ -32,6 +32,17 @@ fn a_task_keeps_its_identity_through_everything_at_once() {
 }
 
 #[test]
+fn a_ticket_number_tells_whether_a_line_elsewhere_is_the_same_task() {
+    let moved = |old: &str, new: &str| {
+        let rest = "- [ ] sew the door\n- [ ] buy steel pegs\n";
+        align(&known(&format!("- [ ] {old}\n{rest}")), &parse(&format!("{rest}- [ ] {new}\n")))[2]
+    };
+    assert_eq!(moved("review insurance papers #4711", "sign insurance papers today #4711"), Some(0));
+    assert_eq!(moved("review insurance papers first", "sign insurance papers today first"), None);
+    assert_eq!(moved("review insurance papers again #4711", "review insurance papers again #4712"), None);
+}
+
+#[test]
 fn of_equal_lines_the_one_with_the_same_surroundings_is_meant() {
     check(
         "## One\n- [ ] write tests\n## Two\n- [ ] write tests\n",
