@@ -273,7 +273,7 @@ cmd_help() {
 ./x fuzz [S]        libFuzzer over parse, diff and merge, S seconds each (60)
 ./x chaos [S] [N]   nodes are killed for S seconds (30), from seed N on (1); watch S N: what watchers are told of it
 ./x chaos test ...  any fault and workload: docs/chaos.md
-./x selftest        twelve bugs are planted in the nodes, and each has to be found by the checks of `./x chaos`
+./x selftest        fourteen bugs are planted in the nodes, and each has to be found by the checks of `./x chaos`
 ./x setup           only installs what is missing
 HELP
 }

@@ -3,7 +3,7 @@
 //! are looked at after every step.
 //!
 //! ```text
-//!   cargo test -p zyflow-tests --test sim                      21 seeds, one that is repeated, six planted bugs
+//!   cargo test -p zyflow-tests --test sim                      22 seeds, one that is repeated, six planted bugs
 //!   ZYFLOW_SIM_SEED=17 cargo test -p zyflow-tests --test sim   that seed with its trace; add ZYFLOW_SIM_LOG=debug for logs,
 //!                                                              ZYFLOW_SIM_PLANT=forget-requests for a planted bug
 //!   ZYFLOW_SIM_HOURS=20 cargo test -p zyflow-tests --test sim  as many seeds as fill 20 simulated hours
@@ -43,8 +43,8 @@ use anyhow::{Context, bail, ensure};
 
 /// Seeds that must hold.
 const SEEDS: u64 = 20;
-/// One more, in which calls pile up behind an attempt to connect that hangs.
-const PILED_UP_SEED: u64 = 497;
+/// Seeds that have found a fault: calls that pile up behind an attempt to connect, and an outdated save that leaves a line twice.
+const TELLING_SEEDS: [u64; 2] = [497, 1014];
 /// Seeds within which a planted bug must be caught.
 const PLANT_SEEDS: u64 = 8;
 /// What a process says by its exit code if it saw a violation.
@@ -245,7 +245,7 @@ fn text(output: &Output) -> String {
 
 fn all_seeds_hold() -> anyhow::Result<()> {
     let dir = tempfile::tempdir()?;
-    let seeds: Vec<u64> = (1..=SEEDS).chain([PILED_UP_SEED]).collect();
+    let seeds: Vec<u64> = (1..=SEEDS).chain(TELLING_SEEDS).collect();
     let outputs = in_parallel(&seeds, |seed| spawn(*seed, None, &dir.path().join(seed.to_string())));
     let mut failed = Vec::new();
     for (seed, output) in seeds.iter().zip(outputs) {

@@ -1,8 +1,8 @@
 //! The command line of `jepsen`.
 
+mod all;
 mod self_test;
 
-use std::ffi::OsString;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -18,6 +18,7 @@ use tokio_util::sync::CancellationToken;
 use crate::checkers;
 use crate::deployment::Deployment;
 use crate::faults::Fault;
+use crate::report::runs::Runs;
 use crate::run::{self, Nodes, Plan, Results};
 use crate::schedule::{SCRIPTS, Schedule, Times};
 use crate::verdict::Holds;
@@ -38,7 +39,7 @@ struct Arguments {
 enum Command {
     /// Run workloads and faults at once, on a cluster that is made for it or on yours.
     Test(TestArgs),
-    /// The same with one fault after the other, each in a run of its own.
+    /// The same with one fault after the other, each in a run of its own; with --together, each pair of them.
     TestAll(TestArgs),
     /// Do again what an earlier run did: the same operations and faults, at the same times.
     Replay {
@@ -164,7 +165,8 @@ pub fn main() -> ExitCode {
             .block_on(perform(arguments.command)),
     });
     done.unwrap_or_else(|error| {
-        eprintln!("jepsen: {error:#}");
+        // The terminal may be gone.
+        let _ = writeln!(std::io::stderr(), "jepsen: {error:#}");
         ExitCode::from(2)
     })
 }
@@ -172,29 +174,34 @@ pub fn main() -> ExitCode {
 /// Is cancelled when this process is told to end, which it then does by itself: as the first process of its namespaces it hears no signal that it
 /// doesn't ask for, and a deployment has to be healed first.
 fn until_told() -> anyhow::Result<CancellationToken> {
-    let (mut interrupt, mut terminate) = (signal(SignalKind::interrupt())?, signal(SignalKind::terminate())?);
     let stopped = CancellationToken::new();
-    let told = stopped.clone();
-    tokio::spawn(async move {
-        tokio::select! {
-            _ = interrupt.recv() => {}
-            _ = terminate.recv() => {}
-        }
-        told.cancel();
-    });
+    for kind in [SignalKind::interrupt(), SignalKind::terminate(), SignalKind::hangup(), SignalKind::quit()] {
+        let (mut heard, told) = (signal(kind)?, stopped.clone());
+        tokio::spawn(async move {
+            heard.recv().await;
+            told.cancel();
+        });
+    }
     Ok(stopped)
 }
 
-/// Runs this program again, and passes on that it is to end.
-async fn run_again(arguments: impl FnOnce(&mut Again), stopped: &CancellationToken) -> anyhow::Result<()> {
+/// Runs `jepsen test` with these arguments and a folder below `dir`, and passes on that it is to end. Gives that folder and the results in it; `None` =
+/// the run failed, and has said why.
+async fn run_again(
+    arguments: impl FnOnce(&mut Again),
+    dir: &Path,
+    stopped: &CancellationToken,
+) -> anyhow::Result<Option<(PathBuf, Results)>> {
+    let folder = folders(dir).find(|folder| !folder.exists()).context("every number is taken")?;
     let mut again = Again::new(std::env::current_exe()?);
-    arguments(&mut again);
+    arguments(again.arg("test").arg("--dir").arg(dir));
     let mut child = again.kill_on_drop(true).spawn().context("run this program again")?;
     let pid = child.id().and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?));
     tokio::select! {
         status = child.wait() => {
             status?;
-            return Ok(());
+            let text = std::fs::read_to_string(folder.join("results.json")).ok();
+            return Ok(text.and_then(|text| serde_json::from_str(&text).ok()).map(|results| (folder, results)));
         }
         () = stopped.cancelled() => {}
     }
@@ -212,7 +219,7 @@ async fn perform(command: Command) -> anyhow::Result<ExitCode> {
             let plan = plan(&test, &faults(&test)?)?;
             Ok(code(once(&plan, &test.place, &until_told()?).await?.holds()))
         }
-        Command::TestAll(test) => all(&test, &until_told()?).await,
+        Command::TestAll(test) => all::run(&test, &until_told()?).await,
         Command::Replay { plan, place } => {
             let text = std::fs::read_to_string(&plan).with_context(|| format!("cannot read {}", plan.display()))?;
             let wrong = || format!("{} is no plan of a run: `jepsen test` writes plan.json", plan.display());
@@ -245,91 +252,6 @@ async fn perform(command: Command) -> anyhow::Result<ExitCode> {
     }
 }
 
-/// Each fault in a run of its own, by this program again, and one line about each.
-async fn all(test: &TestArgs, stopped: &CancellationToken) -> anyhow::Result<ExitCode> {
-    let chosen = if test.faults.is_empty() {
-        let has_agents = test.agents > 0 && test.place.on.is_none();
-        let needs_more = |fault: &Fault| {
-            (*fault == Fault::Upgrade && test.place.released.is_none())
-                || (matches!(fault, Fault::Agent(_)) && !has_agents)
-        };
-        Fault::ALL.into_iter().filter(|fault| !needs_more(fault)).collect()
-    } else {
-        faults(test)?
-    };
-    let (mut worst, mut lines, mut operations, mut count) = (Holds::Yes, Vec::new(), 0, 0);
-    for fault in chosen {
-        println!("\n{}: {}", fault.name(), fault.describe());
-        let dir = test.place.dir.join(fault.name());
-        let arguments = |again: &mut Again| {
-            again.args(arguments(test, fault)).arg("--dir").arg(&dir);
-        };
-        run_again(arguments, stopped).await?;
-        let Some(results) = newest(&dir) else {
-            worst = worst.max(Holds::Unknown);
-            lines.push(format!("{:<8} {:<30} the run failed", word(Holds::Unknown), fault.name()));
-            continue;
-        };
-        let pause = results.recoveries.iter().map(|recovery| recovery.pause_ms).max().unwrap_or_default();
-        let back = results.recoveries.iter().map(|recovery| recovery.back_ms).max().unwrap_or_default();
-        let (holds, times) = (results.holds(), results.recoveries.len());
-        let answered = results.answered_percent.map(|percent| format!("{percent}%")).unwrap_or_default();
-        lines.push(format!(
-            "{:<8} {:<30} {:>8} {times:>7} {pause:>9} ms {back:>9} ms {answered:>9}",
-            word(holds),
-            fault.name(),
-            results.operations
-        ));
-        (worst, operations, count) = (worst.max(holds), operations + results.operations, count + times);
-    }
-    let mut out = std::io::stdout().lock();
-    writeln!(
-        out,
-        "\n{:<8} {:<30} {:>8} {:>7} {:>12} {:>12} {:>9}",
-        "holds", "fault", "done", "faults", "pause", "back", "answered"
-    )?;
-    lines.iter().try_for_each(|line| writeln!(out, "{line}"))?;
-    writeln!(out, "{:<8} {:<30} {operations:>8} {count:>7}", word(worst), "all")?;
-    Ok(code(worst))
-}
-
-/// What `test` is told for one of them.
-fn arguments(test: &TestArgs, fault: Fault) -> Vec<OsString> {
-    let mut arguments: Vec<OsString> = vec!["test".into(), "--fault".into(), fault.name().into()];
-    let numbers = [
-        ("--seconds", test.seconds),
-        ("--every", test.every),
-        ("--rate", test.rate.into()),
-        ("--seed", test.seed),
-        ("--nodes", test.nodes),
-        ("--agents", test.agents),
-    ];
-    for (option, number) in numbers {
-        arguments.extend([option.into(), number.to_string().into()]);
-    }
-    arguments.extend(test.together.then(|| "--together".into()));
-    arguments.extend(test.failover.then(|| "--failover".into()));
-    for workload in &test.workloads {
-        arguments.extend(["--workload".into(), workload.name().into()]);
-    }
-    // The other faults are for today's program.
-    let released = test.place.released.as_ref().filter(|_| fault == Fault::Upgrade);
-    for (option, path) in [("--on", test.place.on.as_ref()), ("--released", released)] {
-        if let Some(path) = path {
-            arguments.extend([option.into(), path.into()]);
-        }
-    }
-    arguments
-}
-
-/// The results of the last run in a folder; `None` = it has none.
-fn newest(dir: &Path) -> Option<Results> {
-    let entries = std::fs::read_dir(dir).ok()?.flatten();
-    let number = entries.filter_map(|entry| entry.file_name().to_str()?.parse::<u32>().ok()).max()?;
-    let text = std::fs::read_to_string(dir.join(number.to_string()).join("results.json")).ok()?;
-    serde_json::from_str(&text).ok()
-}
-
 fn faults(test: &TestArgs) -> anyhow::Result<Vec<Fault>> {
     let names: Vec<&str> =
         if test.faults.is_empty() { USUAL.to_vec() } else { test.faults.iter().map(String::as_str).collect() };
@@ -354,7 +276,8 @@ fn plan(test: &TestArgs, faults: &[Fault]) -> anyhow::Result<Plan> {
             .with_context(|| format!("there is no script `{name}`: write one of {}", names()))?
     } else {
         let (span, every) = (Duration::from_secs(test.seconds), Duration::from_secs(test.every));
-        Schedule::random(test.seed, faults, &nodes, Times { span, every }, test.together)
+        Schedule::with_each(test.seed, faults, &nodes, Times { span, every }, test.together)
+            .with_context(|| format!("{} s are too short for {} faults: raise --seconds", test.seconds, faults.len()))?
     };
     let workloads = match (&test.workloads[..], &test.place.released) {
         ([], None) => Workload::ALL.to_vec(),
@@ -400,10 +323,14 @@ async fn once(plan: &Plan, place: &PlaceArgs, stopped: &CancellationToken) -> an
 }
 
 /// `DIR/1`, `DIR/2`, ...
+fn folders(dir: &Path) -> impl Iterator<Item = PathBuf> {
+    (1..u32::MAX).map(|number| dir.join(number.to_string()))
+}
+
+/// Makes the first of them that isn't there.
 fn new_folder(dir: &Path) -> anyhow::Result<PathBuf> {
     std::fs::create_dir_all(dir).with_context(|| format!("make {}", dir.display()))?;
-    for number in 1_u32.. {
-        let folder = dir.join(number.to_string());
+    for folder in folders(dir) {
         match std::fs::create_dir(&folder) {
             Ok(()) => return Ok(folder),
             Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
@@ -416,17 +343,18 @@ fn new_folder(dir: &Path) -> anyhow::Result<PathBuf> {
 fn show(results: &Results) -> anyhow::Result<()> {
     let mut out = std::io::stdout().lock();
     for verdict in &results.verdicts {
-        writeln!(out, "{:<8} {:<13} {}", word(verdict.holds), verdict.checker, verdict.reason)?;
+        writeln!(out, "{:<8} {:<13} {}", verdict.holds.word(), verdict.checker, verdict.reason)?;
     }
     Ok(())
 }
 
-fn word(holds: Holds) -> &'static str {
-    match holds {
-        Holds::Yes => "yes",
-        Holds::Unknown => "unknown",
-        Holds::No => "NO",
-    }
+/// Prints a table of runs, and writes it as a page into `dir`, which has their folders.
+fn show_runs(runs: &Runs, dir: &Path, file: &str) -> anyhow::Result<()> {
+    let page = dir.join(file);
+    std::fs::create_dir_all(dir)
+        .and_then(|()| std::fs::write(&page, runs.page(dir)))
+        .with_context(|| format!("write {}", page.display()))?;
+    Ok(writeln!(std::io::stdout(), "\n{runs}report: {}", page.display())?)
 }
 
 fn code(holds: Holds) -> ExitCode {

@@ -123,6 +123,9 @@ impl Deployment {
         if self.description.checkouts.is_empty() {
             missing.push("`checkouts` is empty: files are left out".to_owned());
         }
+        if !self.description.checkouts.is_empty() {
+            missing.push("git isn't run in the checkouts of a deployment".to_owned());
+        }
         if self.description.people.is_empty() {
             missing.push("`people` is empty: rights are left out".to_owned());
         }

@@ -342,7 +342,7 @@ impl Fault {
             Self::Kill => "processes are killed",
             Self::Pause => "processes stand still",
             Self::PowerCut { .. } => "machines lose what was not synced, but for some pages",
-            Self::Clock { .. } => "the clock is two minutes ahead",
+            Self::Clock { .. } => "the clock is ahead or behind, by 16 ms to four minutes",
             Self::FullDisk => "nothing more can be written",
             Self::SyncError => "a sync of the log fails",
             Self::SlowDisk { .. } => "each sync takes 100 ms longer",

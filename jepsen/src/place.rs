@@ -16,7 +16,7 @@ use crate::deployment::Deployment;
 use crate::faults;
 use crate::history::Recorder;
 use crate::schedule::Step;
-use crate::workloads::{Folder, NodeClients, Person, Scene, Workload};
+use crate::workloads::{Folder, NodeClients, Person, Scene, Workload, has_git};
 use crate::world::{Keeper, PROJECT, Remains, World};
 
 /// How long one call may take before the first fault.
@@ -91,6 +91,8 @@ impl Place {
             project,
             files_project,
             checkouts,
+            // What a stash, a switch or a lock that is cleared away would do to somebody's own repository can't be undone.
+            has_git: matches!(self, Self::World(_)) && has_git(),
             people: self.people()?,
             workloads: load.workloads,
             rate: load.rate,
@@ -163,13 +165,10 @@ impl Place {
     }
 
     /// Stops a cluster that exists for this run alone; what it leaves behind. `None` = it runs on.
-    ///
-    /// # Errors
-    /// Where a process doesn't end, or failed.
-    pub async fn stop(self) -> anyhow::Result<Option<Remains>> {
+    pub async fn stop(self) -> Option<Remains> {
         match self {
-            Self::World(world) => world.stop().await.map(Some),
-            Self::Deployment(_) => Ok(None),
+            Self::World(world) => Some(world.stop().await),
+            Self::Deployment(_) => None,
         }
     }
 
@@ -180,6 +179,17 @@ impl Place {
     pub async fn verify(&self) -> anyhow::Result<bool> {
         match self {
             Self::World(world) => world.command(&["verify", "--recompute"]).await.map(|_| true),
+            Self::Deployment(_) => Ok(false),
+        }
+    }
+
+    /// Reads the backup that faults have made, and replays it. False = there is none.
+    ///
+    /// # Errors
+    /// Where it isn't whole.
+    pub async fn verify_backup(&self) -> anyhow::Result<bool> {
+        match self {
+            Self::World(world) => world.verify_backup().await,
             Self::Deployment(_) => Ok(false),
         }
     }

@@ -3,6 +3,7 @@
 //! It needs no other file and no network. Whatever comes from a history is text, and never markup.
 
 mod plot;
+pub(crate) mod runs;
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -20,22 +21,20 @@ const STYLE: &str = include_str!("report/style.css");
 /// The page.
 #[must_use]
 pub fn page(title: &str, entries: &[Entry], results: &Results) -> String {
-    let mut page = String::new();
-    let (word, class) = match results.holds() {
-        Holds::Yes => ("All of it holds", "yes"),
-        Holds::Unknown => ("Not all of it could be checked", "unknown"),
-        Holds::No => ("Something doesn't hold", "no"),
+    let mut page = head(title);
+    let word = match results.holds() {
+        Holds::Yes => "All of it holds",
+        Holds::Unknown => "Not all of it could be checked",
+        Holds::No => "Something doesn't hold",
     };
     // Writing to a string can't fail.
     let _ = write!(
         page,
-        "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\
-         <title>jepsen: {title}</title><style>{STYLE}</style><main><h1>{title}</h1><p class=\"{class} summary\">{word}: {} \
-         operations done, {} in doubt, {} faults.</p>",
+        "<p class=\"{} summary\">{word}: {} operations done, {} in doubt, {} faults.</p>",
+        class(results.holds()),
         grouped(results.operations),
         grouped(results.in_doubt),
         grouped(results.recoveries.len()),
-        title = escaped(title),
     );
     verdicts(&mut page, results);
     for missing in &results.missing {
@@ -49,16 +48,30 @@ pub fn page(title: &str, entries: &[Entry], results: &Results) -> String {
     page
 }
 
+/// The beginning of a page, up to its heading.
+fn head(title: &str) -> String {
+    format!(
+        "<!doctype html>\n<html lang=\"en\"><meta charset=\"utf-8\"><meta name=\"viewport\" content=\"width=device-width\">\
+         <title>jepsen: {0}</title><style>{STYLE}</style><main><h1>{0}</h1>",
+        escaped(title)
+    )
+}
+
+/// The word for it on a page, which is also the name of its style.
+fn class(holds: Holds) -> &'static str {
+    match holds {
+        Holds::Yes => "yes",
+        Holds::Unknown => "unknown",
+        Holds::No => "no",
+    }
+}
+
 fn verdicts(page: &mut String, results: &Results) {
     *page += "<h2>Checks</h2><table><thead><tr><th>Check<th>Holds<th>Why</thead><tbody>";
     for verdict in &results.verdicts {
-        let (word, class) = match verdict.holds {
-            Holds::Yes => ("yes", "yes"),
-            Holds::Unknown => ("unknown", "unknown"),
-            Holds::No => ("no", "no"),
-        };
+        let class = class(verdict.holds);
         let (checker, reason) = (escaped(&verdict.checker), escaped(&verdict.reason));
-        let _ = write!(page, "<tr><th scope=\"row\">{checker}<td class=\"{class}\">{word}<td>{reason}");
+        let _ = write!(page, "<tr><th scope=\"row\">{checker}<td class=\"{class}\">{class}<td>{reason}");
     }
     *page += "</tbody></table>";
 }

@@ -104,6 +104,18 @@ impl Results {
 /// Where the run itself fails or is stopped, so that nothing is known of the cluster. What was done to a deployment is undone first.
 pub async fn run(plan: &Plan, nodes: &Nodes, folder: &Path, stopped: &CancellationToken) -> anyhow::Result<Results> {
     std::fs::create_dir_all(folder.join("nodes")).with_context(|| format!("make {}", folder.display()))?;
+    let results = run_in(plan, nodes, folder, stopped).await;
+    // Its disks are gone already; what is left are keys and homes.
+    match std::fs::remove_dir_all(folder.join("world")) {
+        Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+            say(&format!("the folder `world` stays: {error}"));
+        }
+        Ok(()) | Err(_) => {}
+    }
+    results
+}
+
+async fn run_in(plan: &Plan, nodes: &Nodes, folder: &Path, stopped: &CancellationToken) -> anyhow::Result<Results> {
     std::fs::write(folder.join("plan.json"), serde_json::to_string_pretty(plan)?)?;
     let lines = std::fs::File::create(folder.join("history.jsonl"))?;
     let mut place = unless(stopped, place(plan, nodes, folder)).await?;
@@ -115,33 +127,37 @@ pub async fn run(plan: &Plan, nodes: &Nodes, folder: &Path, stopped: &Cancellati
         }
         place.undo().await?;
     }
-    let Worked { missing, stays_down } = worked?;
+    let Worked { missing, broken_off, stays_down } = worked?;
     say("checking");
-    let verdicts = if let Some(reason) = stays_down {
+    let verdict = |checker: &str, holds, reason| Verdict {
+        checker: checker.to_owned(),
+        holds,
+        reason,
+        counterexample: Vec::new(),
+    };
+    let mut verdicts = Vec::from_iter(broken_off.map(|reason| verdict("faults", Holds::Unknown, reason)));
+    if let Some(reason) = stays_down {
         // Nothing more can be asked of it, but its nodes have said why.
         place.copy_logs(&folder.join("nodes"))?;
         drop(place);
-        vec![Verdict { checker: "comes-back".to_owned(), holds: Holds::No, reason, counterexample: Vec::new() }]
+        verdicts.push(verdict("comes-back", Holds::No, reason));
     } else {
-        if plan.workloads.contains(&Workload::Files) {
+        let has_files = plan.workloads.contains(&Workload::Files);
+        if has_files {
             match place.events_of_files().await {
                 Ok(events) => events.map_or(Ok(()), |events| std::fs::write(folder.join("files.jsonl"), events))?,
                 Err(error) => say(&format!("files.jsonl is missing: {error:#}")),
             }
         }
-        let mut verdicts = Vec::from_iter(remains::digests(&place).await);
-        if let Some(left) = place.stop().await? {
-            verdicts.extend(remains::check(&left, &folder.join("nodes"))?);
+        verdicts.extend(remains::digests(&place).await);
+        verdicts.extend(remains::backup(&place).await);
+        if let Some(left) = place.stop().await {
+            verdicts.extend(remains::check(&left, &folder.join("nodes"), has_files)?);
         }
-        verdicts
-    };
+    }
     let entries = recorder.entries().context("write history.jsonl")?;
     let results = results(plan.schedule.seed, &entries, verdicts, missing);
     write(folder, plan, &entries, &results)?;
-    if matches!(nodes, Nodes::Own { .. }) {
-        // Its disks are gone already; what is left are certificates and homes.
-        std::fs::remove_dir_all(folder.join("world")).context("remove the world")?;
-    }
     Ok(results)
 }
 
@@ -207,6 +223,8 @@ async fn place(plan: &Plan, nodes: &Nodes, folder: &Path) -> anyhow::Result<Plac
 struct Worked {
     /// What was left out, and why.
     missing: Vec<String>,
+    /// Why the faults ended early, if they did. What clients saw until then is still checked.
+    broken_off: Option<String>,
     /// Why the cluster didn't come back after the last fault, if it didn't.
     stays_down: Option<String>,
 }
@@ -226,7 +244,8 @@ async fn work(plan: &Plan, place: &mut Place, recorder: &Recorder) -> anyhow::Re
     let mut running = Vec::new();
     for workload in &plan.workloads {
         match workload.missing(&scene) {
-            Some(reason) => missing.push(format!("{}: {reason}", workload.name())),
+            Some(reason) if plan.workloads == Workload::ALL => missing.push(format!("{}: {reason}", workload.name())),
+            Some(reason) => bail!("the workload `{}` was asked for, and {reason}", workload.name()),
             None => running.push(workload.start(&scene).await.with_context(|| workload.name().to_owned())?),
         }
     }
@@ -239,10 +258,10 @@ async fn work(plan: &Plan, place: &mut Place, recorder: &Recorder) -> anyhow::Re
         sleep_until(end).await;
         anyhow::Ok(())
     };
-    tokio::select! {
-        done = faults => done?,
+    let broken_off = tokio::select! {
+        done = faults => done.err().map(|error| format!("{error:#}")),
         never = progress(recorder, plan.seconds) => match never {},
-    }
+    };
     say("healing");
     let stays_down = place.heal().await.err().map(|error| format!("{error:#}"));
     scene.stopped.cancel();
@@ -257,7 +276,7 @@ async fn work(plan: &Plan, place: &mut Place, recorder: &Recorder) -> anyhow::Re
         say("reading for the last time");
         join_all(final_reads).await;
     }
-    Ok(Worked { missing, stays_down })
+    Ok(Worked { missing, broken_off, stays_down })
 }
 
 /// A name that no other run on a cluster has.

@@ -18,6 +18,12 @@ const LASTS_MIN_MS: u64 = 500;
 /// Between the beginnings of two.
 const PAUSE_MIN_MS: u64 = 500;
 
+/// A clock is wrong by a power of two of milliseconds: from 16 ms to over four minutes.
+const CLOCK_OFFSET_BITS: std::ops::RangeInclusive<u32> = 4..=18;
+
+/// After so many the longest pause that can be asked for is below the shortest that is made.
+const HALVINGS_MAX: u32 = 16;
+
 /// How long faults go on.
 #[derive(Clone, Copy, Debug)]
 pub struct Times {
@@ -84,6 +90,7 @@ impl Schedule {
                     turn.shuffle(&mut random);
                 }
                 let Some(fault) = turn.pop() else { break };
+                let fault = if let Fault::Clock { .. } = fault { wrong_clock(&mut random) } else { fault };
                 let lasts_ms = random.random_range(LASTS_MIN_MS..lasts_max_ms).min(span_ms - at_ms);
                 steps.push(Step { at_ms, lasts_ms, fault, targets: targets(fault, nodes, &mut random) });
             }
@@ -92,6 +99,15 @@ impl Schedule {
             at_ms = at_ms.saturating_add(u64::try_from(pause.as_millis()).unwrap_or(0).max(PAUSE_MIN_MS));
         }
         Self { seed, steps }
+    }
+
+    /// The same, with the faults closer together where not each of them would come otherwise. `None` = the time is too short for that.
+    #[must_use]
+    pub fn with_each(seed: u64, faults: &[Fault], nodes: &[u64], times: Times, together: bool) -> Option<Self> {
+        let closer = (0..HALVINGS_MAX).map(|halvings| Times { every: times.every / (1 << halvings), ..times });
+        closer
+            .map(|times| Self::random(seed, faults, nodes, times, together))
+            .find(|made| made.steps.len() >= faults.len())
     }
 
     /// Faults that follow each other as in a known bug of another system; see [`SCRIPTS`]. `None` = there is none of this name.
@@ -133,11 +149,17 @@ impl Schedule {
 pub const SCRIPTS: [(&str, &str); 6] = [
     ("pauses-and-power", "two nodes stand still, a third loses its power, and then the other two stand still"),
     ("leader-away-and-members", "the leader is cut off, others are killed, and a member is replaced meanwhile"),
-    ("snapshot-and-kills", "a node that gets a snapshot is killed, and loses its power, while it does"),
+    ("snapshot-and-kills", "a node that needs a snapshot is killed and loses its power, and then the leader is killed"),
     ("all-power", "all nodes lose their power at once"),
     ("leaders-die", "the leader is killed, and whoever leads next, eight times"),
     ("leaders-cut-off", "the leader is in a minority for ten seconds, and after a rest whoever leads next, five times"),
 ];
+
+/// Ahead or behind, and as often by milliseconds as by minutes.
+fn wrong_clock(random: &mut StdRng) -> Fault {
+    let size: i64 = 1 << random.random_range(CLOCK_OFFSET_BITS);
+    Fault::Clock { offset_ms: if random.random() { size } else { -size } }
+}
 
 fn targets(fault: Fault, nodes: &[u64], random: &mut StdRng) -> Targets {
     let minority = (nodes.len() - 1) / 2;
@@ -196,7 +218,7 @@ mod tests {
         let made = Schedule::random(7, &Fault::ALL, &NODES, TIMES, false);
         assert_eq!(made, Schedule::random(7, &Fault::ALL, &NODES, TIMES, false));
         assert_ne!(made, Schedule::random(8, &Fault::ALL, &NODES, TIMES, false));
-        assert!(Fault::ALL.iter().all(|fault| made.steps.iter().any(|step| step.fault == *fault)));
+        assert!(Fault::ALL.iter().all(|fault| made.steps.iter().any(|step| step.fault.name() == fault.name())));
         assert!(made.steps.is_sorted_by_key(|step| step.at_ms));
         assert!(made.steps.iter().all(|step| Duration::from_millis(step.at_ms + step.lasts_ms) <= SPAN));
         let is_there =
@@ -204,6 +226,17 @@ mod tests {
         assert!(made.steps.iter().all(is_there));
         let text = serde_json::to_string(&made).unwrap();
         assert_eq!(serde_json::from_str::<Schedule>(&text).unwrap(), made);
+    }
+
+    #[test]
+    fn a_short_run_has_each_fault_or_none_is_made() {
+        let within = |seconds| {
+            let times = Times { span: Duration::from_secs(seconds), ..TIMES };
+            Schedule::with_each(7, &Fault::ALL, &NODES, times, false)
+        };
+        let made = within(30).unwrap();
+        assert!(Fault::ALL.iter().all(|fault| made.steps.iter().any(|step| step.fault.name() == fault.name())));
+        assert_eq!(within(10), None);
     }
 
     #[test]

@@ -14,6 +14,18 @@ pub enum Holds {
     No,
 }
 
+impl Holds {
+    /// As a terminal shows it: what doesn't hold stands out.
+    #[must_use]
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Yes => "yes",
+            Self::Unknown => "unknown",
+            Self::No => "NO",
+        }
+    }
+}
+
 /// The answer of one checker.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Verdict {

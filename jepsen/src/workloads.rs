@@ -26,7 +26,7 @@ use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
-pub(crate) use files::TOKEN;
+pub(crate) use files::{TOKEN, has_git};
 pub use scene::{Folder, NodeClients, Person, Scene};
 
 /// A workload.

@@ -21,10 +21,12 @@ pub(crate) mod switch;
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use futures::future::join_all;
 use tokio::process::Command;
 use tokio::sync::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
@@ -35,6 +37,7 @@ use zyflow_api::v1::admin_client::AdminClient;
 use zyflow_client::{Client, Profile};
 
 use crate::disk::LoopDisk;
+use crate::workloads::has_git;
 use agent::Agent;
 use machine::{Addresses, Common, Machine};
 use switch::Switch;
@@ -44,6 +47,9 @@ const CLUSTER: &str = "chaos";
 
 /// What the checkouts belong to.
 pub const PROJECT: &str = "files";
+
+/// The folder of the backup that faults make, in that of the world.
+pub(crate) const BACKUP: &str = "backup";
 
 /// People whose rights are changed.
 const PEOPLE: [&str; 2] = ["person-1", "person-2"];
@@ -112,6 +118,8 @@ pub struct MachineRemains {
     pub data: PathBuf,
     /// What its processes said, one after the other.
     pub log: PathBuf,
+    /// How they ended where no fault explains it, or failed to end when they were asked to.
+    pub crashes: Vec<String>,
 }
 
 /// What is left to check offline. The data folders can be read for as long as this lives.
@@ -119,6 +127,8 @@ pub struct MachineRemains {
 pub struct Remains {
     /// One for each machine.
     pub machines: Vec<MachineRemains>,
+    /// The folder of the backup, if one was made.
+    pub backup: Option<PathBuf>,
     /// They stay mounted until this is dropped.
     _disks: Vec<LoopDisk>,
 }
@@ -155,6 +165,9 @@ impl World {
             missing.push(format!("{reason}: partitions, late packets, power cuts and full disks are left out"));
             None
         };
+        if !has_git() {
+            missing.push("git can't be run: commits, stashes and branches are left out".to_owned());
+        }
         let common = common(&config, nodes)?;
         let machines = machines(&config, nodes, &mut missing)?;
         let profile = Profile {
@@ -262,6 +275,9 @@ impl World {
             }
             machine.let_up_all().await?;
         }
+        for agent in &self.agents {
+            agent.let_up_all().await?;
+        }
         self.until_ready().await?;
         if self.config.released.is_some() {
             self.command(&["cluster", "upgrade", "--now"]).await?;
@@ -270,28 +286,43 @@ impl World {
     }
 
     /// Stops all processes in order.
-    ///
-    /// # Errors
-    /// Where one doesn't end, or failed.
-    pub async fn stop(self) -> anyhow::Result<Remains> {
-        for agent in &self.agents {
-            agent.stop().await?;
-        }
-        let stopped = futures::future::join_all(self.machines.iter().map(Machine::stop)).await;
-        stopped.into_iter().collect::<anyhow::Result<()>>()?;
-        let of_node = |machine: &Machine| MachineRemains {
-            name: machine.number.to_string(),
-            data: machine.data().to_owned(),
-            log: machine.log(),
+    pub async fn stop(self) -> Remains {
+        let told = |ends: Vec<ExitStatus>, stopped: anyhow::Result<()>| {
+            let ends = ends.into_iter().map(|status| format!("it ended by itself with {status}"));
+            ends.chain(stopped.err().map(|error| format!("{error:#}"))).collect()
         };
-        let of_agent = |agent: &Agent| MachineRemains {
+        let of_agent = async |agent: &Agent| MachineRemains {
             name: format!("agent-{}", agent.number),
             data: agent.state(),
             log: agent.log().to_owned(),
+            crashes: told(agent.crashes().await, agent.stop().await),
         };
-        let machines = self.machines.iter().map(of_node).chain(self.agents.iter().map(of_agent)).collect();
+        let of_node = async |machine: &Machine| MachineRemains {
+            name: machine.number.to_string(),
+            data: machine.data().to_owned(),
+            log: machine.log(),
+            crashes: told(machine.crashes().await, machine.stop().await),
+        };
+        let agents = join_all(self.agents.iter().map(of_agent)).await;
+        let machines = join_all(self.machines.iter().map(of_node)).await.into_iter().chain(agents).collect();
+        let backup = self.backup();
         let disks = self.machines.into_iter().filter_map(Machine::into_disk);
-        Ok(Remains { machines, _disks: disks.chain(self.agents.into_iter().filter_map(Agent::into_disk)).collect() })
+        let disks = disks.chain(self.agents.into_iter().filter_map(Agent::into_disk));
+        Remains { machines, backup, _disks: disks.collect() }
+    }
+
+    /// Reads the backup that faults have made, and replays it. False = there is none.
+    pub(crate) async fn verify_backup(&self) -> anyhow::Result<bool> {
+        if self.backup().is_none() {
+            return Ok(false);
+        }
+        let key = self.common.data_key.display().to_string();
+        self.command(&["backup", "verify", BACKUP, "--key", &key]).await.map(|_| true)
+    }
+
+    fn backup(&self) -> Option<PathBuf> {
+        let folder = self.config.folder.join(BACKUP);
+        std::fs::read_dir(&folder).is_ok_and(|mut objects| objects.next().is_some()).then_some(folder)
     }
 
     /// The numbers of the machines with an agent.
@@ -356,6 +387,7 @@ impl World {
     pub(crate) async fn replace(&self, number: u64, _turn: &MutexGuard<'_, ()>) -> anyhow::Result<u64> {
         let (machine, id) = (self.machine(number)?, self.next_id.fetch_add(1, Ordering::Relaxed));
         let old = machine.node_id().await;
+        machine.allow_to_stop();
         let end = Instant::now() + READY_WITHIN;
         self.change_members(end, &["cluster", "remove", &old.to_string()], |members| !is_member(members, old)).await?;
         machine.kill().await?;
@@ -412,6 +444,7 @@ impl World {
         let profile = self.config.folder.join("client.toml");
         let mut command = Command::new(&self.config.zyflow);
         command.arg("--profile").arg(profile).arg("--timeout").arg(format!("{}s", COMMAND_WITHIN.as_secs()));
+        command.env("ZYFLOWD", &self.config.zyflowd);
         command.arg("--yes").args(arguments).current_dir(&self.config.folder);
         run(&mut command).await
     }

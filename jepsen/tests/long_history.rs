@@ -140,6 +140,7 @@ fn a_long_history_is_checked_to_its_end() -> anyhow::Result<()> {
             rounds += 8;
         }
     }
+    history.at_once("set", &[("read", Value::Null, (0..3 * rounds).collect())])?;
     let task = |round: u64| (token(round), json!({ round.to_string(): token(round) }));
     let tasks: BTreeMap<String, Value> = (0..rounds).map(task).collect();
     let tokens: Vec<&String> = tasks.keys().collect();

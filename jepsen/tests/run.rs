@@ -3,13 +3,14 @@
 //! Without root, namespaces or loop devices the nodes are plain processes, and only kills and pauses are tried.
 
 use std::fmt::Write;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
+use rustix::process::{Pid, Signal, kill_process};
 use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::Command;
+use tokio::process::{Child, Command};
 use tokio::time::timeout;
 use zyflow_client::dev::{DevCluster, DevConfig};
 use zyflow_jepsen::run::Results;
@@ -87,28 +88,97 @@ async fn an_interrupted_run_leaves_nothing_behind() -> anyhow::Result<()> {
             break;
         }
     }
-    let is_of_run = |path: &Path| {
-        let text = std::fs::read(path).unwrap_or_default();
-        String::from_utf8_lossy(&text).contains(&*folder.path().to_string_lossy())
-    };
-    let processes = || -> anyhow::Result<Vec<PathBuf>> {
-        let mut found = Vec::new();
-        for entry in std::fs::read_dir("/proc")? {
-            let path = entry?.path();
-            if is_of_run(&path.join("cmdline")) {
-                found.push(path);
-            }
-        }
-        Ok(found)
-    };
-    ensure!(processes()?.len() > 4, "nodes and an agent run");
-    let pid = child.id().and_then(|pid| rustix::process::Pid::from_raw(i32::try_from(pid).ok()?)).context("it runs")?;
-    rustix::process::kill_process(pid, rustix::process::Signal::TERM)?;
+    ensure!(processes(folder.path())?.len() > 4, "nodes and an agent run");
+    signal(&child, Signal::TERM)?;
     let status = timeout(ENDS_WITHIN, child.wait()).await??;
     ensure!(status.code() == Some(2), "an interrupted run has shown nothing: {status}");
-    ensure!(processes()?.is_empty(), "{:?} still run", processes()?);
-    ensure!(!is_of_run(Path::new("/proc/self/mounts")), "something is still mounted");
+    ensure!(processes(folder.path())?.is_empty(), "{:?} still run", processes(folder.path())?);
+    ensure!(!names(Path::new("/proc/self/mounts"), folder.path()), "something is still mounted");
+    ensure!(!folder.path().join("1/world").exists(), "keys stay behind");
     Ok(())
+}
+
+/// On a machine without the tools for namespaces the nodes are plain processes, and nothing but they themselves ends them after a kill.
+#[tokio::test]
+async fn without_tools_it_says_what_is_missing_and_leaves_no_process() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let mut command = jepsen(folder.path(), &["--nodes", "3", "--agents", "0", "--seconds", "600", "--fault", "none"])?;
+    let mut child = command.env("PATH", folder.path()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+    let mut lines = BufReader::new(child.stderr.take().context("its messages")?).lines();
+    for missing in ["partitions, late packets, power cuts and full disks are left out", "git can't be run"] {
+        while !timeout(ENDS_WITHIN, lines.next_line()).await??.context(missing)?.contains(missing) {}
+    }
+    ensure!(processes(folder.path())?.len() > 3, "nodes run");
+    child.kill().await?;
+    let gone = async {
+        while !processes(folder.path())?.is_empty() {
+            tokio::task::yield_now().await;
+        }
+        anyhow::Ok(())
+    };
+    timeout(Duration::from_secs(30), gone).await.context("nodes still run")?
+}
+
+/// A node that ends though no fault gave it a cause fails the run, also where it comes back and nothing is lost.
+#[tokio::test]
+async fn a_node_that_crashes_is_told() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let arguments = ["--nodes", "3", "--agents", "0", "--seconds", "5", "--fault", "none", "--workload", "set"];
+    let child = jepsen(folder.path(), &arguments)?.stdout(Stdio::piped()).spawn()?;
+    let history = folder.path().join("1/history.jsonl");
+    let begun = async {
+        while std::fs::metadata(&history).map_or(true, |file| file.len() == 0) {
+            tokio::task::yield_now().await;
+        }
+    };
+    timeout(ENDS_WITHIN, begun).await?;
+    let node = processes(&folder.path().join("1/world/node-3"))?.pop().context("node 3 runs")?;
+    kill_process(Pid::from_raw(node).context("its id")?, Signal::KILL)?;
+    let output = timeout(ENDS_WITHIN, child.wait_with_output()).await??;
+    let said = String::from_utf8_lossy(&output.stdout);
+    ensure!(output.status.code() == Some(1) && said.contains("3.log: it ended by itself with signal: 9"), "{said}");
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_run_that_fails_is_not_taken_for_the_one_before() -> anyhow::Result<()> {
+    let folder = tempfile::tempdir()?;
+    let earlier = folder.path().join("kill/1");
+    std::fs::create_dir_all(&earlier)?;
+    let results = r#"{"seed": 1, "verdicts": [{"checker": "set", "holds": "yes", "reason": ""}], "operations": 9,
+                      "in_doubt": 0, "recoveries": [], "missing": []}"#;
+    std::fs::write(earlier.join("results.json"), results)?;
+    for (arguments, told) in
+        [(["kill", "--on", "nowhere.toml"], "the run failed"), (["none", "--seed", "1"], "nothing to run")]
+    {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_jepsen"));
+        let output =
+            command.args(["test-all", "--fault"]).args(arguments).arg("--dir").arg(folder.path()).output().await?;
+        let said = format!("{}{}", String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
+        ensure!(output.status.code() == Some(2) && said.contains(told), "{said}");
+    }
+    Ok(())
+}
+
+/// Whether a file has the path of a folder in it.
+fn names(file: &Path, folder: &Path) -> bool {
+    String::from_utf8_lossy(&std::fs::read(file).unwrap_or_default()).contains(&*folder.to_string_lossy())
+}
+
+/// The ids of the processes that were started with a path below this folder.
+fn processes(folder: &Path) -> anyhow::Result<Vec<i32>> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir("/proc")? {
+        let entry = entry?;
+        let id = entry.file_name().to_string_lossy().parse::<i32>().ok();
+        found.extend(id.filter(|_| names(&entry.path().join("cmdline"), folder)));
+    }
+    Ok(found)
+}
+
+fn signal(child: &Child, signal: Signal) -> anyhow::Result<()> {
+    let pid = child.id().and_then(|pid| Pid::from_raw(i32::try_from(pid).ok()?)).context("it runs")?;
+    Ok(kill_process(pid, signal)?)
 }
 
 /// A cluster that runs anyway: its own commands do the faults, and undo them when the run is interrupted.
@@ -138,18 +208,20 @@ async fn a_deployment_is_healed_whatever_ends_the_run() -> anyhow::Result<()> {
     ensure!(count("begin") > 0 && count("begin") == count("heal"), "what began is healed");
 
     let before = count("begin");
-    let mut child = jepsen(folder.path(), &[&on[..], &["--seconds", "600"]].concat())?.spawn()?;
+    let mut child =
+        jepsen(folder.path(), &[&on[..], &["--seconds", "600", "--workload", "files"]].concat())?.spawn()?;
     let begun = async {
         while count("begin") == before {
             tokio::task::yield_now().await;
         }
     };
     timeout(ENDS_WITHIN, begun).await?;
-    let pid = child.id().and_then(|pid| rustix::process::Pid::from_raw(i32::try_from(pid).ok()?)).context("it runs")?;
-    rustix::process::kill_process(pid, rustix::process::Signal::TERM)?;
+    // As when the connection to its terminal drops.
+    signal(&child, Signal::HUP)?;
     ensure!(timeout(ENDS_WITHIN, child.wait()).await??.code() == Some(2));
     let statuses = cluster.client().node_statuses(Duration::from_secs(20)).await;
     ensure!(statuses.iter().all(Result::is_ok), "an interrupted run leaves nodes that stand still: {statuses:?}");
+    ensure!(!layout.checkout(2).join(".git").exists(), "git was run in a checkout of somebody's");
     cluster.stop().await?;
     Ok(())
 }

@@ -14,6 +14,9 @@ const NAME: &str = "available";
 /// How long after the end of a fault nobody may be answered: an election, and the clients' own deadlines.
 const BACK_WITHIN_NS: u64 = 15_000_000_000;
 
+/// Of the time between two faults so much is for nodes to start and to elect a leader.
+const RECOVERY_NS: u64 = 5_000_000_000;
+
 /// What one fault did to those who write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
@@ -31,8 +34,9 @@ pub struct Recovery {
 
 /// A change that was answered.
 fn is_answered_change(entry: &Entry) -> bool {
-    let reads = ["read", "event", "resume", "seen", "torn", "save", "try", "back", "tasks", "rewritten"];
-    matches!(entry.process, Process::Client(_)) && entry.kind == Kind::Ok && !reads.contains(&entry.function.as_str())
+    // What is done in a checkout has no revision.
+    let is_answer = entry.kind == Kind::Ok && entry.revision.is_some();
+    is_answer && !["read", "event", "resume", "try"].contains(&entry.function.as_str())
 }
 
 /// Seconds with and without a fault that are needed to say how they compare.
@@ -105,15 +109,7 @@ pub fn recoveries(entries: &[Entry]) -> Vec<Recovery> {
     let mut open: Vec<&Entry> = Vec::new();
     let mut recoveries = Vec::new();
     for entry in entries.iter().filter(|entry| matches!(entry.process, Process::Nemesis(_))) {
-        if entry.value["phase"] == "begins" || (entry.value["phase"] == "begun" && !is_open(&open, entry)) {
-            open.push(entry);
-        }
-        let is_over = entry.value["phase"] == "healed" || entry.value["phase"] == "skipped";
-        let Some(at) = open.iter().position(|begun| is_over && is_same(begun, entry)) else { continue };
-        let begun = open.remove(at);
-        if entry.value["phase"] == "skipped" {
-            continue;
-        }
+        let Some(begun) = follow(&mut open, entry).filter(|_| entry.value["phase"] == "healed") else { continue };
         let after = answers.partition_point(|time| *time < entry.time);
         let back = answers.get(after).map_or(u64::MAX, |time| time - entry.time);
         let first = answers.partition_point(|time| *time < begun.time).saturating_sub(1);
@@ -128,10 +124,6 @@ pub fn recoveries(entries: &[Entry]) -> Vec<Recovery> {
         });
     }
     recoveries
-}
-
-fn is_open(open: &[&Entry], entry: &Entry) -> bool {
-    open.iter().any(|begun| is_same(begun, entry))
 }
 
 fn is_same(begun: &Entry, entry: &Entry) -> bool {
@@ -156,6 +148,10 @@ pub(super) fn check(entries: &[Entry]) -> Verdict {
             format!("nobody was answered for {} s after {} had healed", BACK_WITHIN_NS / 1_000_000_000, late.fault);
         return violated(NAME, reason, shown.map(|entry| entry.index));
     }
+    if let Some(shown) = silent_between_faults(entries) {
+        let seconds = BACK_WITHIN_NS / 1_000_000_000;
+        return violated(NAME, format!("nobody was answered in {seconds} s between faults, taken together"), shown);
+    }
     let pause = recoveries.iter().map(|recovery| recovery.pause_ms).max().unwrap_or_default();
     let share = answered_percent(entries)
         .map(|percent| format!("; {percent}% as many changes a second while one fault left a majority"))
@@ -165,4 +161,35 @@ pub(super) fn check(entries: &[Entry]) -> Verdict {
         NAME,
         format!("answers came again {back} ms after a fault at the latest; the longest pause was {pause} ms{share}"),
     )
+}
+
+/// The last answer, and the entry by which the times without any fault, each less [`RECOVERY_NS`], add up to more than an answer may take.
+fn silent_between_faults(entries: &[Entry]) -> Option<[u64; 2]> {
+    let first = entries.iter().position(is_answered_change)?;
+    let last = entries.iter().rposition(|entry| matches!(entry.process, Process::Nemesis(_)))?;
+    let (mut open, mut answered, mut silent_ns): (Vec<&Entry>, _, _) = (Vec::new(), entries[first].index, 0);
+    let mut recovered = 0;
+    for pair in entries.get(first..=last)?.windows(2) {
+        let entry = &pair[1];
+        silent_ns += if open.is_empty() { entry.time.saturating_sub(pair[0].time.max(recovered)) } else { 0 };
+        if silent_ns > BACK_WITHIN_NS {
+            return Some([answered, entry.index]);
+        }
+        if is_answered_change(entry) {
+            (answered, silent_ns) = (entry.index, 0);
+        } else if matches!(entry.process, Process::Nemesis(_)) {
+            recovered = follow(&mut open, entry).map_or(recovered, |_| entry.time + RECOVERY_NS);
+        }
+    }
+    None
+}
+
+/// Keeps up with the faults that are at work. Where the entry ends one, gives the entry with which that began.
+fn follow<'a>(open: &mut Vec<&'a Entry>, entry: &'a Entry) -> Option<&'a Entry> {
+    let known = open.iter().position(|begun| is_same(begun, entry));
+    if entry.value["phase"] == "begins" || (entry.value["phase"] == "begun" && known.is_none()) {
+        open.push(entry);
+    }
+    let is_over = entry.value["phase"] == "healed" || entry.value["phase"] == "skipped";
+    known.filter(|_| is_over).map(|at| open.remove(at))
 }

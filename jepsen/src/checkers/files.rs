@@ -2,13 +2,16 @@
 //!
 //! | what holds | |
 //! |---|---|
-//! | nothing is lost | a task that was saved stands in its plan at the end, or in a conflict about it; not where git was at work and the power went right after |
-//! | nothing comes back | a task that its owner took away is gone; where it came back once, it was deleted again (docs/checkouts.md) |
-//! | nothing is doubled | a task stands in one place, unless a conflict names both, or git took it away and brought it back before it was known elsewhere (docs/checkouts.md) |
-//! | all agree | each checkout has the same text, and it is the cluster's |
+//! | nothing is lost | a task that was saved stands in its plan at the end, in the words and with the mark that it was given last, or in a conflict about it |
+//! | nothing comes back | a task that its owner took away is gone; it may have come back once, and was deleted again then (docs/checkouts.md) |
+//! | nothing is doubled or made up | a task was written by somebody, and stands in one place unless a conflict names both |
+//! | all agree, and rest | each checkout has the same text, it is the cluster's, and nobody writes it any more |
 //! | nothing is half there | whoever reads a file finds it whole |
 //!
-//! A task is known by its token, which its line keeps. Only its owner adds it or takes it away, so what they did last counts.
+//! A task is known by its token, which its line keeps. Only its owner changes it, so what they did last counts. What git may do to a save that
+//! the cluster hasn't got yet is excused, and counted ([`git`]).
+
+mod git;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,6 +21,7 @@ use super::{Operation, holds, operations, unknown, violated};
 use crate::faults::{AgentFault, Fault};
 use crate::history::{Entry, Process};
 use crate::verdict::Verdict;
+use git::Excuses;
 
 const NAME: &str = "files";
 
@@ -35,6 +39,8 @@ struct Seen<'a> {
     file: &'a str,
     digest: &'a str,
     tokens: BTreeSet<&'a str>,
+    /// The lines that have a token.
+    lines: BTreeSet<&'a str>,
     twice: BTreeSet<&'a str>,
     conflicts: BTreeSet<&'a str>,
     entry: &'a Entry,
@@ -50,53 +56,110 @@ pub(super) fn check(entries: &[Entry]) -> Verdict {
     if saves.is_empty() || seen.is_empty() {
         return unknown(NAME, format!("{} saves, and {} files at the end", saves.len(), seen.len()));
     }
-    let by_git: BTreeSet<&str> =
-        saves.iter().filter(|save| save.asked()["git"] == true).flat_map(|save| texts(&save.asked()["adds"])).collect();
-    if let Some(verdict) = differ(&seen, &by_git) {
+    let git = Excuses::of(entries);
+    let mut tasks = Tasks::default();
+    for save in &saves {
+        tasks.follow(save, &git);
+    }
+    let wrong = differ(&seen, &tasks).or_else(|| came_back(entries)).or_else(|| tasks.check(&seen));
+    if let Some(verdict) = wrong {
         return verdict;
     }
-    let cuts = power_cuts(entries);
-    let (mut tasks, mut in_doubt): (BTreeMap<&str, Last<'_>>, BTreeSet<&str>) = Default::default();
-    for save in &saves {
-        let Some(file) = save.asked()["file"].as_str() else { continue };
-        for (token, file) in texts(&save.asked()["removes"])
-            .map(|token| (token, None))
-            .chain(texts(&save.asked()["adds"]).map(|token| (token, Some(file))))
-        {
-            if save.is_ok() && !is_unsynced_by_git(save, &cuts) {
-                tasks.insert(token, Last { file, save: **save });
-            } else {
-                in_doubt.insert(token);
-            }
-        }
-    }
-    for (token, last) in tasks.iter().filter(|(token, _)| !in_doubt.contains(*token)) {
-        if let Some(verdict) = place(token, last, &seen) {
-            return verdict;
-        }
+    if let Some(restless) = entries.iter().find(|entry| entry.function == "restless") {
+        return violated(NAME, "files are still written, though nobody edits them".to_owned(), [restless.index]);
     }
     let checkouts: BTreeSet<&str> = seen.iter().map(|seen| seen.checkout).collect();
     let again = entries.iter().filter(|entry| entry.function == "back").flat_map(|entry| texts(&entry.value)).count();
     let twice: BTreeSet<&str> = seen.iter().flat_map(|seen| &seen.twice).copied().collect();
+    let waits = saves.iter().flat_map(|save| texts(&save.asked()["adds"]).filter_map(|token| git.waited(save, token)));
+    let late = waits.max().unwrap_or_default().div_ceil(1_000_000_000);
+    let excused = tasks.excused.iter().filter(|(token, last)| misplaced(token, last, &seen).is_some()).count();
     holds(
         NAME,
         format!(
-            "{} saves of {} tasks: none lost, {again} deleted again after they had come back, {} there twice and told, and {} texts alike",
+            "{} saves of {} tasks: none lost, and {} texts alike; a new task was in the cluster after {late} s at most; {again} came back once, {} stand twice, and git and a power cut took {excused} back",
             saves.len(),
-            tasks.len(),
+            tasks.written.len(),
+            checkouts.len(),
             twice.len(),
-            checkouts.len()
         ),
     )
 }
 
-/// So long after a save git may have put the file there again: it doesn't wait for the disk with that, and the kernel may take as long.
-const GIT_UNSYNCED_NS: u64 = 30_000_000_000;
+/// What the saves of a run ask of its end.
+#[derive(Default)]
+struct Tasks<'a> {
+    /// Every token that anybody wrote.
+    written: BTreeSet<&'a str>,
+    /// Where each has to be.
+    places: BTreeMap<&'a str, Last<'a>>,
+    /// The same for those of which git and a power cut may have taken a save back.
+    excused: BTreeMap<&'a str, Last<'a>>,
+    /// Those of a save that failed.
+    in_doubt: BTreeSet<&'a str>,
+    /// The line that each was given last, and by which save.
+    lines: BTreeMap<&'a str, (&'a str, Operation<'a>)>,
+    /// Those that git may have doubled.
+    doubled: BTreeSet<&'a str>,
+}
 
-/// When each machine lost its power.
-fn power_cuts(entries: &[Entry]) -> Vec<(String, u64)> {
-    let begins = entries.iter().filter(|entry| entry.value["phase"] == "begins");
-    begins.flat_map(|entry| without_power(entry).into_iter().map(|checkout| (checkout, entry.time))).collect()
+impl<'a> Tasks<'a> {
+    fn follow(&mut self, save: &Operation<'a>, git: &Excuses<'_>) {
+        let asked: &'a Value = &save.invoked.value;
+        let Some(file) = asked["file"].as_str() else { return };
+        let removed = texts(&asked["removes"]).map(|token| (token, None));
+        for (token, file) in removed.chain(texts(&asked["adds"]).map(|token| (token, Some(file)))) {
+            self.written.insert(token);
+            if !save.is_ok() {
+                self.in_doubt.insert(token);
+            }
+            if git.may_double(save, token) {
+                self.doubled.insert(token);
+            }
+            let is_excused = git.may_take_back(save, Some(token)) || self.excused.contains_key(token);
+            let places = if is_excused { &mut self.excused } else { &mut self.places };
+            places.insert(token, Last { file, save: *save });
+        }
+        for (token, line) in asked["lines"].as_object().into_iter().flatten() {
+            if git.may_keep_old_words(save, token) {
+                self.doubled.insert(token);
+            }
+            match line.as_str().filter(|_| save.is_ok() && !git.may_take_back(save, None)) {
+                Some(line) => self.lines.insert(token, (line, *save)),
+                None => self.lines.remove(token.as_str()),
+            };
+        }
+    }
+
+    fn check(&self, seen: &[Seen<'_>]) -> Option<Verdict> {
+        let is_sure = |token: &str| !self.in_doubt.contains(token) && !self.excused.contains_key(token);
+        let mut places = self.places.iter().filter(|(token, _)| is_sure(token));
+        places.find_map(|(token, last)| misplaced(token, last, seen)).or_else(|| {
+            let mut lines = self.lines.iter();
+            lines.find_map(|(token, (line, save))| {
+                let is_older = |at: &&Seen<'_>| {
+                    at.tokens.contains(token) && !at.lines.contains(line) && !at.conflicts.contains(token)
+                };
+                let at = seen.iter().find(is_older)?;
+                let reason = format!("`{line}` was saved, and {} of {} has other words for it", at.file, at.checkout);
+                Some(violated(NAME, reason, save.entries().chain([at.entry.index])))
+            })
+        })
+    }
+}
+
+/// A task that came back more than once.
+fn came_back(entries: &[Entry]) -> Option<Verdict> {
+    let mut first: BTreeMap<&str, u64> = BTreeMap::new();
+    for entry in entries.iter().filter(|entry| entry.function == "back") {
+        for token in texts(&entry.value) {
+            let before = *first.entry(token).or_insert(entry.index);
+            if before != entry.index {
+                return Some(violated(NAME, format!("{token} came back twice"), [before, entry.index]));
+            }
+        }
+    }
+    None
 }
 
 /// The checkouts whose machines an entry is about, if it is one of a power cut.
@@ -111,18 +174,8 @@ fn without_power(entry: &Entry) -> Vec<String> {
     targets.map(|target| format!("{keeper}-{target}")).collect()
 }
 
-/// Whether a power cut may have taken a save back before any node had read it, though its editor waited for the disk: git writes files anew without
-/// that, as for `git stash pop`.
-fn is_unsynced_by_git(save: &Operation<'_>, cuts: &[(String, u64)]) -> bool {
-    let time = save.invoked.time;
-    let is_soon = |(machine, cut): &(String, u64)| {
-        save.asked()["checkout"] == machine.as_str() && (time..time + GIT_UNSYNCED_NS).contains(cut)
-    };
-    save.asked()["git"] == true && cuts.iter().any(is_soon)
-}
-
-/// Whether a task is where it was left.
-fn place(token: &str, last: &Last<'_>, seen: &[Seen<'_>]) -> Option<Verdict> {
+/// A task that isn't where it was left.
+fn misplaced(token: &str, last: &Last<'_>, seen: &[Seen<'_>]) -> Option<Verdict> {
     let wrong =
         |reason: String, at: &Seen<'_>| Some(violated(NAME, reason, last.save.entries().chain([at.entry.index])));
     for at in seen {
@@ -146,11 +199,15 @@ fn place(token: &str, last: &Last<'_>, seen: &[Seen<'_>]) -> Option<Verdict> {
     None
 }
 
-/// Two checkouts that have different texts at the end, or a text that has a task twice.
-fn differ(seen: &[Seen<'_>], by_git: &BTreeSet<&str>) -> Option<Verdict> {
+/// Two checkouts that have different texts at the end, or a text that has a task twice, or one that nobody wrote.
+fn differ(seen: &[Seen<'_>], tasks: &Tasks<'_>) -> Option<Verdict> {
     let mut first: BTreeMap<&str, &Seen<'_>> = BTreeMap::new();
     for at in seen {
-        let is_told = |twice: &&&str| by_git.contains(**twice) || at.conflicts.contains(**twice);
+        if let Some(stranger) = at.tokens.iter().find(|token| !tasks.written.contains(**token)) {
+            let reason = format!("{stranger} stands in {} of {}, and nobody wrote it", at.file, at.checkout);
+            return Some(violated(NAME, reason, [at.entry.index]));
+        }
+        let is_told = |twice: &&&str| tasks.doubled.contains(**twice) || at.conflicts.contains(**twice);
         if let Some(twice) = at.twice.iter().find(|twice| !is_told(twice)) {
             return Some(violated(
                 NAME,
@@ -176,7 +233,11 @@ fn torn(entries: &[Entry]) -> Option<Verdict> {
     let mut off: BTreeMap<String, u64> = BTreeMap::new();
     for entry in entries {
         for checkout in without_power(entry) {
-            let until = if entry.value["phase"] == "healed" { entry.time + BACK_WITHIN_NS } else { u64::MAX };
+            let until = match entry.value["phase"].as_str() {
+                Some("healed") => entry.time + BACK_WITHIN_NS,
+                Some("skipped") => entry.time,
+                _ => u64::MAX,
+            };
             off.insert(checkout, until);
         }
         if entry.function == "torn" && entry.workload.as_deref() == Some(NAME) {
@@ -197,6 +258,7 @@ fn seen(entry: &Entry) -> Option<Seen<'_>> {
         file: text("file")?,
         digest: text("digest")?,
         tokens: texts(entry.value.get("tokens")?).collect(),
+        lines: texts(&entry.value["lines"]).collect(),
         twice: entry.value.get("twice").into_iter().flat_map(texts).collect(),
         conflicts: texts(entry.value.get("conflicts")?).collect(),
         entry,

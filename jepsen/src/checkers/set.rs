@@ -65,5 +65,10 @@ pub(super) fn check(operations: &[&Operation<'_>]) -> Verdict {
     if reads.is_empty() || count == 0 {
         return unknown(NAME, format!("{count} numbers were added, and {} reads answered", reads.len()));
     }
+    let last_read = reads.last().map(|(revision, _)| *revision);
+    let unread = added.values().filter(|add| add.is_ok() && add.revision() > last_read).count();
+    if unread > 0 {
+        return unknown(NAME, format!("no read was answered after the last {unread} numbers were added"));
+    }
     holds(NAME, format!("{count} numbers stand in each of {} reads that came after them", reads.len()))
 }

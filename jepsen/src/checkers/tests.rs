@@ -140,6 +140,8 @@ fn a_set_keeps_what_was_added() {
         check("set", "set", Holds::No, &right.replace("[1, 2] @9", wrong));
     }
     check("set", "set", Holds::Unknown, "1 invoke add 1\n 1 ok 1 @5");
+    let unread = "\n 1 invoke add 4\n 1 ok 4 @10\n 1 invoke read null\n 1 fail no";
+    check("set", "set", Holds::Unknown, &(right.to_owned() + unread));
 }
 
 #[test]
@@ -181,6 +183,15 @@ fn a_right_ends_with_the_answer() {
 }
 
 #[test]
+fn a_grant_in_doubt_explains_a_use_after_one_revocation_only() {
+    let ask = |function: &str, end: &str| format!("1 invoke {function} [\"ann\", \"admin\"]\n 1 {end}\n");
+    let begun = ask("try", "fail forbidden") + &ask("grant", "info");
+    let once = begun + &ask("revoke", "ok @5") + &ask("try", "ok @7") + &ask("try", "ok @8");
+    check("rights", "rights", Holds::Yes, &once);
+    check("rights", "rights", Holds::No, &(once + &ask("revoke", "ok @9") + &ask("try", "ok @10")));
+}
+
+#[test]
 fn watchers_are_told_everything_once_and_in_order() {
     let event = |watcher, revision, value| {
         format!(
@@ -202,7 +213,11 @@ fn watchers_are_told_everything_once_and_in_order() {
     let repeated = begun.clone() + &event(1, 5, 1) + &all(1);
     let turned = begun.clone() + &event(1, 8, 3) + &event(1, 5, 1) + &event(1, 6, 2);
     let invented = begun.clone() + &all(1) + &event(1, 9, 7);
-    for wrong in [missed, repeated, turned, invented] {
+    // The write in doubt: one isn't told of it, one at another revision, and one twice.
+    let unheard = begun.clone() + &event(1, 5, 1) + &event(1, 8, 3);
+    let moved = begun.clone() + &event(1, 5, 1) + &event(1, 7, 2) + &event(1, 8, 3);
+    let doubled = begun.clone() + &event(1, 5, 1) + &event(1, 6, 2) + &event(1, 7, 2) + &event(1, 8, 3);
+    for wrong in [missed, repeated, turned, invented, unheard, moved, doubled] {
         check("watch", "watch", Holds::No, &wrong);
     }
 }
@@ -242,20 +257,58 @@ fn files_keep_what_people_wrote_and_agree() {
     check("files", "files", Holds::Yes, &(off.clone() + &end("d", "\"jz2\"", "")));
     let idle = "4 invoke read\n 4 fail no\n".repeat(16);
     check("files", "files", Holds::No, &(off + &idle + torn + &end("d", "\"jz2\"", "")));
+    let skipped = format!("fault begins power-cut\nfault skipped power-cut\n{torn}");
+    check("files", "files", Holds::No, &(skipped + &end("d", "\"jz2\"", "")));
     check("files", "files", Holds::Unknown, &saves);
+}
 
+/// One save of `jz1` on node 1, something else, and the file at the end.
+fn one_save(between: &str, lines: &[&str]) -> String {
+    let tokens: Vec<&str> = lines.iter().filter_map(|line| line.split(' ').next_back()).collect();
+    let twice = if tokens == ["jz1", "jz1"] { &tokens[..1] } else { &[] };
+    let seen = json!({
+        "checkout": "a", "file": "f", "digest": "d", "tokens": tokens, "lines": lines, "twice": twice, "conflicts": []
+    });
+    let save = json!({ "checkout": "node-1", "file": "f", "adds": ["jz1"], "git": true });
+    format!("1 invoke save {save}\n 1 ok\n{between}\n2 note seen {seen}")
+}
+
+#[test]
+fn files_keep_the_last_words_and_get_nothing_else() {
+    let reworded = "1 invoke save {\"file\": \"f\", \"lines\": {\"jz1\": \"new jz1\"}}\n 1 ok";
+    check("files", "files", Holds::Yes, &one_save(reworded, &["new jz1"]));
+    check("files", "files", Holds::No, &one_save(reworded, &["old jz1"]));
+    check("files", "files", Holds::No, &one_save("", &["jz1", "jz7"]));
+    check("files", "files", Holds::No, &one_save("2 note restless", &["jz1"]));
+    let (removed, back) =
+        ("1 invoke save {\"file\": \"f\", \"removes\": [\"jz1\"]}\n 1 ok\n", "2 note back [\"jz1\"]\n");
+    check("files", "files", Holds::Yes, &one_save(&[removed, back].concat(), &[]));
+    check("files", "files", Holds::No, &one_save(&[removed, back, back].concat(), &[]));
+}
+
+#[test]
+fn git_excuses_only_what_the_cluster_did_not_have() {
+    let (git, cut) = ("3 note git {\"checkout\": \"node-1\"}\n", "fault begins power-cut\nfault healed power-cut\n");
+    let known = "4 invoke note {\"file\": \"f\", \"token\": \"jz1\"}\n 4 info\n";
+    let idle = "4 invoke read\n 4 fail no\n".repeat(16);
+    let lost = |between: &[&str]| one_save(&between.concat(), &[]);
     // Git may have put the file there anew, and the power went before that was on the disk.
-    let by_git = save("\"jz3\"", "").replace("\"a\"", "\"node-1\"").replace('}', ", \"git\": true}");
-    let cut = "fault begins power-cut\nfault healed power-cut\n";
-    let lost = |between: &str| by_git.clone() + between + &end("d", "\"jz2\"", "");
-    check("files", "files", Holds::Yes, &lost(cut));
-    check("files", "files", Holds::No, &lost(""));
-    check("files", "files", Holds::No, &lost(&(idle + cut)));
-
+    check("files", "files", Holds::Yes, &lost(&[git, cut]));
+    for between in [&[git][..], &[cut], &[git, &idle, cut], &[git, known, cut]] {
+        check("files", "files", Holds::No, &lost(between));
+    }
     // Agent 1 isn't node 1.
-    let of_agent = lost(&cut.replace("power-cut", "agent-power-cut"));
+    let of_agent = lost(&[git, &cut.replace("power-cut", "agent-power-cut")]);
     check("files", "files", Holds::No, &of_agent);
     check("files", "files", Holds::Yes, &of_agent.replace("node-1", "agent-1"));
+
+    let twice = |between: &[&str]| one_save(&between.concat(), &["jz1", "jz1"]);
+    check("files", "files", Holds::Yes, &twice(&[git, known]));
+    check("files", "files", Holds::No, &twice(&[known, git]));
+    check("files", "files", Holds::No, &twice(&["4 note known [\"jz1\"]\n", git, known]));
+    let reworded = "1 invoke save {\"checkout\": \"node-1\", \"file\": \"f\", \"lines\": {\"jz1\": \"jz1\"}}\n 1 ok\n";
+    check("files", "files", Holds::No, &twice(&[known, reworded, git]));
+    check("files", "files", Holds::Yes, &twice(&[known, "1 note rewritten \"jz1\"\n", reworded, git]));
 }
 
 #[test]
@@ -288,6 +341,10 @@ fn answers_come_again_soon() {
     };
     check("available", "set", Holds::Yes, &around(""));
     check("available", "set", Holds::No, &around(&idle));
+    // Each rest is too short to hold anything against the cluster, and nobody is answered in any of them.
+    let short = "2 invoke read\n 2 fail no\n".repeat(5) + "fault begins kill\n fault healed kill\n";
+    check("available", "set", Holds::Yes, &around(&short));
+    check("available", "set", Holds::No, &around(&short.repeat(3)));
     check("available", "set", Holds::Unknown, "1 invoke add 1\n 1 ok @5\n fault begins kill\n fault skipped kill");
 }
 

@@ -1,6 +1,6 @@
 //! What watchers are told: every write once, in the order of the log, and nothing else, also where a watcher begins again elsewhere.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -71,36 +71,38 @@ pub(super) fn check(entries: &[Entry], writes: &[&Operation<'_>]) -> Verdict {
     holds(NAME, format!("{} watchers were told {events} events: each once, and in order", watchers.len()))
 }
 
-/// Every watcher was told what was written, as far as it got, and all got to the last write.
+/// Every watcher was told what was written, once, and all got to the last write. A write in doubt has happened if anybody was told of it.
 fn compare(watchers: &BTreeMap<u64, Watcher<'_>>, writes: &[&Operation<'_>]) -> Option<Verdict> {
     let said = |write: &Operation<'_>| Some((write.asked().get(0)?.as_u64()?, write.asked().get(1)?.as_u64()?));
-    let mut written: BTreeMap<Said, &Operation<'_>> = BTreeMap::new();
-    for write in writes {
-        written.extend(said(write).map(|said| (said, *write)));
-    }
+    let written: BTreeMap<Said, &Operation<'_>> =
+        writes.iter().filter_map(|write| Some((said(write)?, *write))).collect();
+    let mut revisions: BTreeMap<Said, u64> =
+        written.iter().filter_map(|(said, write)| Some((*said, write.revision()?))).collect();
+    let last = revisions.values().max().copied().unwrap_or_default();
+    let mut heard: BTreeSet<(u64, Said)> = BTreeSet::new();
     for (number, watcher) in watchers {
-        let heard: BTreeMap<Said, (u64, &Entry)> =
-            watcher.told.iter().map(|((revision, _), (said, entry))| (*said, (*revision, *entry))).collect();
-        for ((task, value), (revision, entry)) in &heard {
-            let write = written.get(&(*task, *value));
-            let is_right = write.is_some_and(|write| match write.revision() {
-                Some(at) => at == *revision,
-                None => write.is_in_doubt(),
-            });
-            if !is_right {
+        for ((revision, _), (said @ (task, value), entry)) in &watcher.told {
+            let write = written.get(said);
+            let is_written = write.is_some_and(|write| write.is_ok() || write.is_in_doubt());
+            if !is_written || *revisions.entry(*said).or_insert(*revision) != *revision {
                 let reason = format!(
                     "watcher {number} was told of {value} on task {task} at revision {revision}, where nobody wrote it"
                 );
                 let shown = write.into_iter().flat_map(|write| write.entries());
                 return Some(violated(NAME, reason, shown.chain([entry.index])));
             }
-        }
-        for (said, write) in &written {
-            let Some(revision) = write.revision().filter(|_| write.is_ok()) else { continue };
-            if watcher.begun.is_some_and(|begun| revision >= begun) && !heard.contains_key(said) {
-                let reason = format!("watcher {number} was never told of revision {revision}");
-                return Some(violated(NAME, reason, write.entries()));
+            if !heard.insert((*number, *said)) {
+                let reason = format!("watcher {number} was told twice of {value} on task {task}");
+                return Some(violated(NAME, reason, [entry.index]));
             }
+        }
+    }
+    for (number, watcher) in watchers {
+        let is_owed = |revision: u64| watcher.begun.is_some_and(|begun| (begun..=last).contains(&revision));
+        let missed = revisions.iter().find(|(said, at)| is_owed(**at) && !heard.contains(&(*number, **said)));
+        if let Some((said, revision)) = missed {
+            let reason = format!("watcher {number} was never told of revision {revision}");
+            return Some(violated(NAME, reason, written[said].entries()));
         }
     }
     None

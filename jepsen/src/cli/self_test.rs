@@ -1,6 +1,5 @@
 //! Tests of the tests: bugs are planted in the nodes, one after the other, and each has to be found by the checks that it is for.
 
-use std::io::Write;
 use std::path::Path;
 use std::process::ExitCode;
 
@@ -8,7 +7,8 @@ use anyhow::{Context, ensure};
 use tokio_util::sync::CancellationToken;
 use zyflow_machine::planted::Bug;
 
-use super::{Again, newest, run_again, word};
+use super::{Again, code, run_again, show_runs};
+use crate::report::runs::{Run, Runs};
 use crate::verdict::Holds;
 
 /// What is left to chance differs from run to run; a check that needs more luck than this finds nothing in practice.
@@ -22,7 +22,7 @@ struct Search {
 }
 
 /// How each bug is looked for.
-const SEARCHES: [Search; 12] = [
+const SEARCHES: [Search; Bug::ALL.len()] = [
     Search {
         bug: Bug::LogNotSynced,
         arguments: "--workload register --workload set --nodes 5 --script all-power",
@@ -46,12 +46,23 @@ const SEARCHES: [Search; 12] = [
         checkers: &["set"],
     },
     Search { bug: Bug::TaskTakenTwice, arguments: "--workload claims --fault none", checkers: &["claims"] },
-    Search { bug: Bug::RightKept, arguments: "--workload rights --fault none", checkers: &["rights"] },
-    Search { bug: Bug::EventRepeated, arguments: "--workload watch --fault none", checkers: &["watch"] },
+    Search { bug: Bug::RightKept, arguments: "--workload rights --fault partition-one", checkers: &["rights"] },
+    Search {
+        bug: Bug::EventRepeated,
+        arguments: "--workload watch --nodes 5 --script leaders-die",
+        checkers: &["watch"],
+    },
     Search { bug: Bug::RowMissing, arguments: "--workload register --fault none", checkers: &["digests", "versions"] },
     Search { bug: Bug::NoSecondLook, arguments: "--workload files --fault none", checkers: &["files"] },
     Search { bug: Bug::FileInParts, arguments: "--workload files --fault none", checkers: &["files"] },
     Search { bug: Bug::TextInClear, arguments: "--workload files --fault none", checkers: &["sealed"] },
+    Search { bug: Bug::TombstoneTooEarly, arguments: "--workload files --fault none", checkers: &["identity"] },
+    Search {
+        bug: Bug::SnapshotWithoutSessions,
+        arguments: "--workload register --rate 400 --fault snapshot",
+        // A node that differs from the majority stops serving.
+        checkers: &["digests", "comes-back", "panics", "versions", "linearizable"],
+    },
 ];
 
 /// Looks for each bug in up to [`RUNS_MAX`] runs.
@@ -67,48 +78,42 @@ pub(super) async fn run(
     if let Some(unknown) = only.iter().find(|name| !known(name)) {
         anyhow::bail!("there is no bug `{unknown}`: write one of {}", names());
     }
-    let mut lines = Vec::new();
-    let mut missed = 0;
+    let mut runs = Vec::new();
     for search in SEARCHES.iter().filter(|search| only.is_empty() || only.iter().any(|name| name == search.bug.name()))
     {
-        let found = look(search, &planted, &dir.join(search.bug.name()), stopped).await?;
-        missed += usize::from(found.is_none());
-        let found = found.unwrap_or_else(|| format!("not found in {RUNS_MAX} runs"));
-        lines.push(format!("{:<18} {found}", search.bug.name()));
+        runs.push(look(search, &planted, &dir.join(search.bug.name()), stopped).await?);
     }
-    let mut out = std::io::stdout().lock();
-    writeln!(out, "\nPlanted bugs, and what found them:")?;
-    lines.iter().try_for_each(|line| writeln!(out, "{line}"))?;
-    writeln!(out, "{} of {} found", lines.len() - missed, lines.len())?;
-    Ok(ExitCode::from(u8::from(missed > 0)))
+    let (found, all) = (runs.iter().filter(|run| run.holds == Holds::Yes).count(), runs.len());
+    let holds = if found == all { Holds::Yes } else { Holds::No };
+    runs.push(Run { holds, name: format!("{found} of {all}"), folder: None, cells: Vec::new() });
+    let columns = &["found", "bug", "run", "check", "what it saw"];
+    show_runs(&Runs { title: "Planted bugs, and what found them", columns, lines: runs }, dir, "self-test.html")?;
+    Ok(code(holds))
 }
 
 /// What found it, and in which run.
-async fn look(
-    search: &Search,
-    planted: &Path,
-    dir: &Path,
-    stopped: &CancellationToken,
-) -> anyhow::Result<Option<String>> {
+async fn look(search: &Search, planted: &Path, dir: &Path, stopped: &CancellationToken) -> anyhow::Result<Run> {
+    let name = search.bug.name().to_owned();
     for seed in 1..=RUNS_MAX {
         println!("\n{}, run {seed}", search.bug.name());
         let arguments = |again: &mut Again| {
-            again.args(["test", "--seconds", "20", "--agents", "0"]);
+            again.args(["--seconds", "20", "--agents", "0"]);
             if !search.arguments.contains("--nodes") {
                 again.args(["--nodes", "3"]);
             }
-            again.args(search.arguments.split(' ')).arg("--seed").arg(seed.to_string()).arg("--dir").arg(dir);
+            again.args(search.arguments.split(' ')).arg("--seed").arg(seed.to_string());
             again.env("ZYFLOWD", planted).env("ZYFLOW_PLANTED", search.bug.name());
         };
-        run_again(arguments, stopped).await?;
-        let Some(results) = newest(dir) else { continue };
+        let Some((folder, results)) = run_again(arguments, dir, stopped).await? else { continue };
         let no = results.verdicts.iter().filter(|verdict| verdict.holds == Holds::No);
         let found = no.clone().find(|verdict| search.checkers.contains(&verdict.checker.as_str()));
         if let Some(verdict) = found {
-            return Ok(Some(format!("{}, run {seed}: {}", verdict.checker, verdict.reason)));
+            let saw = verdict.reason.lines().next().unwrap_or_default().to_owned();
+            let cells = vec![seed.to_string(), verdict.checker.clone(), saw];
+            return Ok(Run { holds: Holds::Yes, name, folder: Some(folder), cells });
         }
         let others: Vec<&str> = no.map(|verdict| verdict.checker.as_str()).collect();
-        ensure!(others.is_empty(), "{} {} where {} is planted", others.join(", "), word(Holds::No), search.bug.name());
+        ensure!(others.is_empty(), "other checks fail where {name} is planted: {}", others.join(", "));
     }
-    Ok(None)
+    Ok(Run { holds: Holds::No, name, folder: None, cells: vec![format!("none of {RUNS_MAX}")] })
 }

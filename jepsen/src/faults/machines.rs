@@ -89,6 +89,7 @@ pub(super) async fn full_disk(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
 pub(super) async fn sync_error(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
     let mut failed = 0;
     for machine in stage.machines() {
+        machine.allow_to_stop();
         machine.controls.fail_syncs(1)?;
     }
     stage.begun();

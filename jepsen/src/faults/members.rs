@@ -6,8 +6,8 @@ use anyhow::Context;
 use tokio::time::{Instant, sleep};
 
 use super::{Done, Place, Stage};
-use crate::world::World;
 use crate::world::machine::Machine;
+use crate::world::{BACKUP, World};
 
 /// What a leader logs when it cuts its log: whoever lacks an entry from before that needs a snapshot.
 const CUT: &str = "cutting the log";
@@ -17,6 +17,9 @@ const INSTALLED: &str = "installed a snapshot";
 
 /// How long a node may take to get a snapshot, and the others to have one.
 const SNAPSHOT_WITHIN: Duration = Duration::from_secs(45);
+
+/// How long a node may take to start, or to refuse to.
+const STARTS_WITHIN: Duration = Duration::from_secs(20);
 
 /// Between two looks at something that is awaited.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
@@ -45,8 +48,17 @@ pub(super) async fn bit_flips(stage: &mut Stage<'_>, place: Place, flips: u16) -
     machine.let_up().await?;
     stage.begun();
     stage.lasts().await;
+    // Until it has read them.
+    let (client, end) = (stage.world.client_of_only(number)?, Instant::now() + STARTS_WITHIN);
+    while Instant::now() < end && machine.ended().await.is_none() && client.node_status(0, LOOK_INTERVAL).await.is_err()
+    {
+        sleep(LOOK_INTERVAL).await;
+    }
     let became = if machine.ended().await.is_some() { "it didn't start with them" } else { "it ran with them" };
     let id = stage.world.replace(number, &turn).await?;
+    if flipped == 0 {
+        return Ok(Done::Skipped("nothing was written there yet".to_owned()));
+    }
     Ok(Done::Healed(format!("{flipped} bits flipped, {became}, and machine {number} has node {id} now")))
 }
 
@@ -139,7 +151,7 @@ pub(super) async fn new_key(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
 /// Adds to the backup of the run.
 pub(super) async fn backup(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
     stage.begun();
-    let made = stage.world.command(&["backup", "create", "backup"]).await;
+    let made = stage.world.command(&["backup", "create", BACKUP]).await;
     stage.lasts().await;
     Ok(match made {
         Ok(_) => Done::Healed("a backup was made".to_owned()),

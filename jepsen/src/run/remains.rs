@@ -1,4 +1,4 @@
-//! Checks of the nodes themselves: do all have the same state, did one panic, and is anything in clear on their disks?
+//! Checks of the nodes themselves: do all have the same state, did one crash, is their backup whole, and is anything in clear on their disks?
 
 use std::io::Read;
 use std::path::Path;
@@ -27,8 +27,18 @@ pub(super) async fn digests(place: &Place) -> Option<Verdict> {
     Some(Verdict { checker: "digests".to_owned(), holds, reason, counterexample: Vec::new() })
 }
 
-/// Looks at stopped nodes and agents, and copies what they said to a folder.
-pub(super) fn check(remains: &Remains, logs: &Path) -> anyhow::Result<Vec<Verdict>> {
+/// Whether the backup that was made under load can be replayed. `None` = there is none.
+pub(super) async fn backup(place: &Place) -> Option<Verdict> {
+    let (holds, reason) = match place.verify_backup().await {
+        Ok(true) => (Holds::Yes, "the backup is whole, and replays to the state that it names".to_owned()),
+        Ok(false) => return None,
+        Err(error) => (Holds::No, format!("{error:#}")),
+    };
+    Some(Verdict { checker: "backup".to_owned(), holds, reason, counterexample: Vec::new() })
+}
+
+/// Looks at stopped nodes and agents, and copies what they said to a folder. Tasks in clear are looked for where editors have written tokens.
+pub(super) fn check(remains: &Remains, logs: &Path, has_tokens: bool) -> anyhow::Result<Vec<Verdict>> {
     let (mut panicked, mut in_clear, mut bytes) = (Vec::new(), Vec::new(), 0);
     for machine in &remains.machines {
         let name = format!("{}.log", machine.name);
@@ -36,7 +46,13 @@ pub(super) fn check(remains: &Remains, logs: &Path) -> anyhow::Result<Vec<Verdic
         let said = std::fs::read_to_string(&machine.log).with_context(|| format!("read {name}"))?;
         let panic = said.lines().find(|line| line.contains("panicked at"));
         panicked.extend(panic.map(|line| format!("{name}: {line}")));
-        look_below(&machine.data, &mut in_clear, &mut bytes)?;
+        panicked.extend(machine.crashes.iter().map(|crash| format!("{name}: {crash}")));
+    }
+    if has_tokens {
+        let kept = remains.machines.iter().map(|machine| machine.data.as_path());
+        for folder in kept.chain(remains.backup.as_deref()).chain([logs]) {
+            look_below(folder, &mut in_clear, &mut bytes)?;
+        }
     }
     let verdict = |checker: &str, found: &[String], fine: String| Verdict {
         checker: checker.to_owned(),
@@ -44,10 +60,10 @@ pub(super) fn check(remains: &Remains, logs: &Path) -> anyhow::Result<Vec<Verdic
         reason: found.first().cloned().unwrap_or(fine),
         counterexample: Vec::new(),
     };
-    Ok(vec![
-        verdict("panics", &panicked, format!("none in the logs of {} nodes and agents", remains.machines.len())),
-        verdict("sealed", &in_clear, format!("no task stands in clear in {} MiB of nodes and agents", bytes >> 20)),
-    ])
+    let fine = format!("none of {} nodes and agents panicked, or ended without a cause", remains.machines.len());
+    let sealed = format!("no task stands in clear in {} MiB of data, logs and backups", bytes >> 20);
+    let sealed = has_tokens.then(|| verdict("sealed", &in_clear, sealed));
+    Ok([verdict("panics", &panicked, fine)].into_iter().chain(sealed).collect())
 }
 
 fn look_below(folder: &Path, in_clear: &mut Vec<String>, bytes: &mut u64) -> anyhow::Result<()> {

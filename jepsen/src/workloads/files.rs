@@ -2,11 +2,14 @@
 //!
 //! | operation | value |
 //! |---|---|
-//! | `save` | `{checkout, file, adds, removes, git}`: a file was saved; the tokens of the tasks that its editor added and took away, and whether git is at work there |
+//! | `save` | `{checkout, file, adds, removes, lines}`: a file was saved; the tokens of the tasks that its editor added and took away, and the lines of those reworded |
+//! | `git` | `{checkout}`: git begins to take the files of a checkout away, and brings them back |
+//! | `restless` | all agree at the end, and files are still written |
 //! | `torn` | `{checkout, file, seen}`: a file wasn't whole while nobody but the node was writing to it |
 //! | `back` | tasks that had come back after the last save, and were deleted again: their tokens |
-//! | `seen` | `{checkout, file, digest, tokens, twice, conflicts}`: what stands in a file at the end, and in the conflicts about it. The checkout `cluster` is the text that the cluster has |
+//! | `seen` | `{checkout, file, digest, tokens, lines, twice, conflicts}`: what stands in a file at the end, and in the conflicts about it. The checkout `cluster` is the text that the cluster has |
 //! | `rewritten` | a token: every other word of its line is replaced by the next save |
+//! | `known` | tasks that were seen in the cluster for the first time: their tokens |
 //! | `note` | `{file, token, id}`: a task was given its token as its note |
 //! | `tasks` | `{file, tasks: {TOKEN: {ID: NOTE}}}`: the tasks of a file at the end, as the cluster has them |
 //!
@@ -18,7 +21,8 @@ mod notes;
 mod text;
 
 use std::collections::BTreeMap;
-use std::path::Path;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::{Duration, Instant};
@@ -35,6 +39,7 @@ use super::scene::Scene;
 use super::worker::{Failure, Worker};
 use super::{Running, Workload};
 use editor::{Editor, Place};
+pub(crate) use git::is_installed as has_git;
 pub(crate) use text::TOKEN;
 
 const EDITORS: usize = 10;
@@ -50,6 +55,9 @@ const QUIET_WITHIN: Duration = Duration::from_mins(1);
 
 /// How often something that has come back is deleted again: one that isn't gone by then won't go.
 const AGAIN_MAX: usize = 3;
+
+/// How long no file may be written, once all agree: longer than a checkout waits before it believes a save.
+const REST: Duration = Duration::from_secs(2);
 
 /// Between two looks at all files.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
@@ -75,6 +83,7 @@ pub(super) async fn start(scene: Arc<Scene>) -> anyhow::Result<Running> {
         workers.spawn(edit(editor));
     }
     workers.spawn(notes::write(Worker::new(&scene, Workload::Files, 0, 1), project, Arc::clone(&plans)));
+    workers.spawn(notes::tell(Worker::new(&scene, Workload::Files, 0, 1), project, Arc::clone(&plans)));
     Ok(Running { workers, final_reads: final_reads(scene, project, places, plans).boxed() })
 }
 
@@ -105,7 +114,7 @@ async fn places(scene: &Scene, plans: &[String]) -> anyhow::Result<Vec<Arc<Place
         tokio::time::sleep(LOOK_INTERVAL).await;
     }
     let place = |(number, checkout): (usize, &super::scene::Folder)| {
-        let has_git = number % 2 == 1 && git::begin(&checkout.path, plans);
+        let has_git = scene.has_git && number % 2 == 1 && git::begin(&checkout.path, plans);
         Arc::new(Place::new(checkout.name.clone(), checkout.path.clone(), has_git))
     };
     let places: Vec<Arc<Place>> = scene.checkouts.iter().enumerate().map(place).collect();
@@ -144,6 +153,12 @@ async fn final_reads(scene: Arc<Scene>, project: RecordId, places: Vec<Arc<Place
                     (since, again) = (Instant::now(), again + 1);
                     continue;
                 }
+                if !rest(&places, &plans).await {
+                    if !is_late {
+                        continue;
+                    }
+                    worker.note("restless", json!(null), None);
+                }
                 let conflicts = conflicts(&worker, project).await.unwrap_or_default();
                 for (checkout, plan, text) in &texts {
                     let about = conflicts.get(plan).map_or(&[][..], Vec::as_slice);
@@ -161,6 +176,18 @@ async fn final_reads(scene: Arc<Scene>, project: RecordId, places: Vec<Arc<Place
             Ok(_) | Err(_) => tokio::time::sleep(LOOK_INTERVAL).await,
         }
     }
+}
+
+/// Whether no plan is written for a while.
+async fn rest(places: &[Arc<Place>], plans: &[String]) -> bool {
+    let stamp = |path: PathBuf| std::fs::metadata(path).ok().map(|file| (file.ino(), file.ctime(), file.ctime_nsec()));
+    let stamps = || -> Vec<_> {
+        places.iter().flat_map(|place| plans.iter().map(|plan| stamp(place.root.join(plan)))).collect()
+    };
+    let before = stamps();
+    // What is awaited is that nothing happens.
+    tokio::time::sleep(REST).await;
+    before == stamps()
 }
 
 /// Whoever finds a task back that they had taken away deletes it again. The tokens of these tasks.

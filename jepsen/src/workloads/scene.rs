@@ -52,6 +52,8 @@ pub struct Scene {
     pub files_project: Option<RecordId>,
     /// All of them.
     pub checkouts: Vec<Folder>,
+    /// Whether repositories may be made of them: git is installed, and they are the run's own.
+    pub has_git: bool,
     /// They may be given the right to administer [`Scene::project`], and lose it.
     pub people: Vec<Person>,
     /// What runs.

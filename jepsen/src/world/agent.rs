@@ -3,6 +3,7 @@
 //! Several faults may keep it down, or off the network, at once; it is back when the last of them has healed.
 
 use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
 use std::time::Duration;
 
 use anyhow::ensure;
@@ -74,11 +75,14 @@ impl Agent {
             command
         };
         let end = Instant::now() + ANSWERS_WITHIN;
-        while let Err(error) = run(&mut zyflow(&["agent", "status"])).await {
-            ensure!(Instant::now() < end, "agent {number} doesn't answer: {error}");
-            sleep(LOOK_INTERVAL).await;
+        let folder = files.display().to_string();
+        // It answers before it has reached a node.
+        for command in [&["agent", "status"][..], &["checkout", "add", &folder, "--project", PROJECT]] {
+            while let Err(error) = run(&mut zyflow(command)).await {
+                ensure!(Instant::now() < end, "agent {number} isn't ready: {error}");
+                sleep(LOOK_INTERVAL).await;
+            }
         }
-        run(&mut zyflow(&["checkout", "add", &files.display().to_string(), "--project", PROJECT])).await?;
         Ok(Self { number, files, start, running: Mutex::new(running), disk })
     }
 
@@ -105,6 +109,21 @@ impl Agent {
     /// Asks it to end.
     pub(crate) async fn stop(&self) -> anyhow::Result<()> {
         self.running.lock().await.process.stop().await
+    }
+
+    /// How it ended by itself, each time that it did.
+    pub(crate) async fn crashes(&self) -> Vec<ExitStatus> {
+        self.running.lock().await.process.ends()
+    }
+
+    /// Nothing keeps it down, or off the network, any more.
+    pub(crate) async fn let_up_all(&self) -> anyhow::Result<()> {
+        let mut running = self.running.lock().await;
+        running.down = 0;
+        if std::mem::take(&mut running.unplugged) > 0 {
+            network::connect_agent(self.number, true)?;
+        }
+        running.process.start(&self.start)
     }
 
     /// Kills it and keeps it down until [`Agent::let_up`]. Whether it ran.

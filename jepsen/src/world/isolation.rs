@@ -63,8 +63,13 @@ pub fn refusal() -> Option<String> {
     if !rustix::process::geteuid().is_root() {
         return Some("only root may make namespaces".to_owned());
     }
-    if !Path::new("/dev/loop-control").exists() {
-        return Some("there are no loop devices".to_owned());
+    if !Path::new("/dev/net/tun").exists() {
+        return Some("there is no /dev/net/tun".to_owned());
+    }
+    for (program, package) in [("ip", "iproute2"), ("nsenter", "util-linux"), ("setpriv", "util-linux")] {
+        if std::process::Command::new(program).arg("-V").output().is_err() {
+            return Some(format!("there is no `{program}`, which comes with {package}"));
+        }
     }
     let tried = std::process::Command::new("unshare").args(NAMESPACES).arg("true").output();
     match tried {

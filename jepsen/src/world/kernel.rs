@@ -2,14 +2,20 @@
 //!
 //! Two of them make a power cut: single pages of a file are written back, and a file system is shut down without its journal
 //! (`FS_IOC_SHUTDOWN` with `NOLOGFLUSH`; ext4 and XFS know it). From then on every operation on it fails, until it is mounted again, and
-//! what was not synced is gone. The third opens a network device whose packets a program carries.
-#![expect(unsafe_code, reason = "sync_file_range and two ioctls have no safe wrapper; all of them are audited here")]
+//! what was not synced is gone. The third opens a network device whose packets a program carries, and the fourth has a child end with its parent.
+#![expect(
+    unsafe_code,
+    reason = "sync_file_range, two ioctls and pre_exec have no safe wrapper; all of them are audited here"
+)]
 
 use std::fs::File;
 use std::io;
 use std::os::fd::AsRawFd;
+use std::os::unix::process::CommandExt;
+use std::process::Command;
 
 use rustix::ioctl::{Opcode, Setter, Updater, ioctl, opcode};
+use rustix::process::{Signal, set_parent_process_death_signal};
 
 /// `FS_IOC_SHUTDOWN`, which is `_IOR('X', 125, __u32)`.
 const SHUTDOWN: Opcode = opcode::read::<u32>(b'X', 125);
@@ -73,4 +79,10 @@ pub fn open_tunnel(name: &str) -> io::Result<File> {
     // 40 bytes, and lives until the call returns.
     unsafe { ioctl(&device, Updater::<SET_INTERFACE, InterfaceRequest>::new(&mut request)) }?;
     Ok(device)
+}
+
+/// The process of this command is killed when the thread that starts it ends, whatever ends that.
+pub fn end_with_this_thread(command: &mut Command) {
+    // SAFETY: between fork and exec the closure makes one system call; it allocates nothing and takes no lock.
+    unsafe { command.pre_exec(|| Ok(set_parent_process_death_signal(Some(Signal::KILL))?)) };
 }

@@ -7,11 +7,13 @@ use std::net::SocketAddr;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use rand::RngExt;
 use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
 use rustix::process::Pid;
 use tokio::sync::Mutex;
 
@@ -21,6 +23,9 @@ use crate::disk::{Cut, LoopDisk, cut_power};
 
 /// So few entries between two snapshots that every run has some, and that a node which was away for a few seconds needs one.
 const LIMITS: &str = "[limits]\nsnapshot_entries = 500\n[digest]\ncompare = \"5s\"\n";
+
+/// Bytes that are looked at to find some that were written: enough where one in a thousand is.
+const FLIP_TRIES_MAX: usize = 50_000;
 
 /// Where a node listens.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -57,6 +62,8 @@ pub(crate) struct Machine {
     data: PathBuf,
     namespace: Option<PathBuf>,
     node: Mutex<Node>,
+    /// It has met a fault at which a node is right to stop.
+    may_stop: AtomicBool,
 }
 
 #[derive(Debug)]
@@ -83,7 +90,7 @@ impl Machine {
         let controls = Controls::create(&folder)?;
         let data = disk.as_ref().map_or(folder.as_path(), LoopDisk::mount_point).join("data");
         let node = Mutex::new(Node { id: number, program, process: Process::default(), down: 0 });
-        Ok(Self { number, addresses, disk, controls, folder, data, namespace, node })
+        Ok(Self { number, addresses, disk, controls, folder, data, namespace, node, may_stop: AtomicBool::new(false) })
     }
 
     /// The node's data folder.
@@ -200,6 +207,18 @@ impl Machine {
         self.node.lock().await.process.ended()
     }
 
+    /// From now on its node may stop and say why: its disk fails, or it is no member any more.
+    pub(crate) fn allow_to_stop(&self) {
+        self.may_stop.store(true, Ordering::Relaxed);
+    }
+
+    /// How its process ended by itself, where no fault explains that. None explains a signal.
+    pub(crate) async fn crashes(&self) -> Vec<ExitStatus> {
+        let mut ends = self.node.lock().await.process.ends();
+        ends.retain(|status| !(self.may_stop.load(Ordering::Relaxed) && matches!(status.code(), Some(0 | 1))));
+        ends
+    }
+
     /// Cuts the power: what was not synced is gone, and the node is down until [`Machine::let_up`]. `None` = it has no disk of its own.
     pub(crate) async fn cut_power(&self, seed: u64, is_torn: bool) -> anyhow::Result<Option<Cut>> {
         let Some(disk) = &self.disk else { return Ok(None) };
@@ -217,6 +236,7 @@ impl Machine {
     /// Fills the disk to the last byte. False = it has none of its own.
     pub(crate) fn fill_disk(&self) -> anyhow::Result<bool> {
         let Some(disk) = &self.disk else { return Ok(false) };
+        self.allow_to_stop();
         disk.fill(0)?;
         Ok(true)
     }
@@ -240,28 +260,24 @@ impl Machine {
         self.make_room()
     }
 
-    /// Flips so many bits in the largest files below a folder of its data. How many could be flipped. The node must be down.
+    /// Flips so many bits in what was written below a folder of its data. How many could be flipped. The node must be down.
     pub(crate) fn flip_bits(&self, folder: &str, flips: u16, random: &mut StdRng) -> anyhow::Result<u16> {
+        self.allow_to_stop();
         let mut files = Vec::new();
         files_below(&self.data.join(folder), &mut files)?;
-        files.retain(|(bytes, _)| *bytes > 0);
         let mut flipped = 0;
-        for _ in 0..flips {
-            let all: u64 = files.iter().map(|(bytes, _)| bytes).sum();
-            if all == 0 {
-                break;
+        for _ in 0..FLIP_TRIES_MAX {
+            let Ok((bytes, path)) = files.choose_weighted(random, |(bytes, _)| *bytes) else { break };
+            let (file, at) = (OpenOptions::new().read(true).write(true).open(path)?, random.random_range(0..*bytes));
+            let mut byte = [0];
+            file.read_exact_at(&mut byte, at)?;
+            // Most of a log is room that was set aside, all zeros.
+            if byte != [0] {
+                file.write_all_at(&[byte[0] ^ (1 << random.random_range(0..8))], at)?;
+                flipped += 1;
             }
-            let mut at = random.random_range(0..all);
-            for (bytes, path) in &files {
-                if at < *bytes {
-                    let file = OpenOptions::new().read(true).write(true).open(path)?;
-                    let mut byte = [0];
-                    file.read_exact_at(&mut byte, at)?;
-                    file.write_all_at(&[byte[0] ^ (1 << random.random_range(0..8))], at)?;
-                    flipped += 1;
-                    break;
-                }
-                at -= bytes;
+            if flipped >= flips {
+                break;
             }
         }
         Ok(flipped)

@@ -11,6 +11,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::process::{Child, Command};
 use tokio::time::{sleep, timeout};
 
+use super::kernel;
+
 /// How long a process may take to end by itself.
 const ENDS_WITHIN: Duration = Duration::from_secs(15);
 
@@ -36,6 +38,8 @@ pub(crate) struct Start {
 #[derive(Debug, Default)]
 pub(crate) struct Process {
     child: Option<Child>,
+    /// How it ended, each time that nobody had asked it to.
+    unasked: Vec<ExitStatus>,
 }
 
 impl Process {
@@ -44,6 +48,7 @@ impl Process {
         if self.pid().is_some() {
             return Ok(());
         }
+        self.note_end();
         let log = OpenOptions::new().create(true).append(true).open(&start.log);
         let log = log.with_context(|| format!("write to {}", start.log.display()))?;
         let mut command = if let Some(namespace) = &start.namespace {
@@ -56,6 +61,7 @@ impl Process {
         };
         command.args(&start.arguments).envs(start.environment.iter().map(|(name, value)| (name, value)));
         command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
+        kernel::end_with_this_thread(command.as_std_mut());
         // A group of its own: Ctrl-C at the terminal reaches us alone, and we end it.
         let child = command.process_group(0).kill_on_drop(true).spawn();
         self.child = Some(child.with_context(|| format!("run {}", start.program.display()))?);
@@ -73,8 +79,22 @@ impl Process {
         self.child.as_mut()?.try_wait().ok().flatten()
     }
 
+    /// How it ended by itself, each time that it did.
+    pub(crate) fn ends(&mut self) -> Vec<ExitStatus> {
+        self.note_end();
+        self.unasked.clone()
+    }
+
+    fn note_end(&mut self) {
+        if let Some(status) = self.ended() {
+            self.unasked.push(status);
+            self.child = None;
+        }
+    }
+
     /// Kills it, and waits until it is gone. Which it was; `None` = it didn't run.
     pub(crate) async fn kill(&mut self) -> anyhow::Result<Option<Pid>> {
+        self.note_end();
         let pid = self.pid();
         if let Some(mut child) = self.child.take() {
             child.kill().await.context("kill a process")?;

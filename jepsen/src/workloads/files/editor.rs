@@ -15,7 +15,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use rand::RngExt;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::super::worker::{Done, Failure, Worker};
 use super::{git, text};
@@ -80,8 +80,18 @@ enum Way {
     InParts,
     /// Writes another file, and gives it the name of this one.
     Rename,
+    /// The same, and the file keeps the time that it had, as after `cp -p` or `rsync -t`.
+    OldTime,
     /// Adds to its end; the text is only what is added.
     Append,
+}
+
+/// What a save does to tasks, by their tokens.
+#[derive(Clone, Copy, Default)]
+struct Edit<'a> {
+    adds: &'a [String],
+    removes: &'a [String],
+    rewords: &'a [String],
 }
 
 /// See the module.
@@ -117,7 +127,10 @@ impl Editor {
             // Where git and an editor both take lines away and bring them back, a task may be lost: docs/checkouts.md says so. So here
             // editors only add and change.
             (true, 7..9) => self.with_git(git::commit),
-            (true, 9 | 10) => self.with_git(|root| git::stash(root, pause)),
+            (true, 9 | 10) => self.with_git(|root| {
+                self.worker.note("git", json!({ "checkout": self.place.name }), None);
+                git::stash(root, pause);
+            }),
             (true, _) => self.with_git(|root| git::switch(root, pause)),
         }
     }
@@ -136,7 +149,7 @@ impl Editor {
             let line = text::task(token, self.choice());
             text = text::insert(&text, &line, self.choice());
         }
-        self.save(plan, &text, (&tokens, &[]));
+        self.save(plan, &text, Edit { adds: &tokens, ..Edit::default() });
         self.own.extend(tokens.into_iter().map(|token| (plan, token)));
     }
 
@@ -150,7 +163,7 @@ impl Editor {
         }
         let token = self.new_token();
         let line = text::task(&token, self.choice());
-        self.write(plan, &line, Way::Append, (std::slice::from_ref(&token), &[]));
+        self.write(plan, &line, Way::Append, Edit { adds: std::slice::from_ref(&token), ..Edit::default() });
         self.own.push((plan, token));
     }
 
@@ -164,7 +177,7 @@ impl Editor {
             if is_every_word {
                 self.worker.note("rewritten", json!(token), None);
             }
-            self.save(plan, &text, (&[], &[]));
+            self.save(plan, &text, Edit { rewords: &[token], ..Edit::default() });
         }
     }
 
@@ -175,7 +188,7 @@ impl Editor {
         let (plan, token) = self.own[at].clone();
         if let Some((text, _)) = self.read(plan).and_then(|text| text::take(&text, &token)) {
             self.own.swap_remove(at);
-            self.save(plan, &text, (&[], &[token]));
+            self.save(plan, &text, Edit { removes: &[token], ..Edit::default() });
         }
     }
 
@@ -187,7 +200,7 @@ impl Editor {
         let (from, token) = self.own[at].clone();
         let Some((text, line)) = self.read(from).and_then(|text| text::take(&text, &token)) else { return };
         self.own.swap_remove(at);
-        self.save(from, &text, (&[], std::slice::from_ref(&token)));
+        self.save(from, &text, Edit { removes: std::slice::from_ref(&token), ..Edit::default() });
         drop(turn);
         for _ in 0..LOOKS {
             pause();
@@ -196,7 +209,7 @@ impl Editor {
             let is_gone = self.read(from).is_some_and(|text| !text::tokens(&text).contains(token.as_str()));
             if let Some(text) = self.read(to).filter(|_| is_gone) {
                 let text = text::insert(&text, &line, self.choice());
-                self.save(to, &text, (std::slice::from_ref(&token), &[]));
+                self.save(to, &text, Edit { adds: std::slice::from_ref(&token), ..Edit::default() });
                 self.own.push((to, token));
                 return;
             }
@@ -209,7 +222,7 @@ impl Editor {
         let Some((plan, token)) = self.any().map(|at| self.own[at].clone()) else { return };
         let choice = self.choice();
         if let Some((text, line)) = self.read(plan).and_then(|text| text::take(&text, &token)) {
-            self.save(plan, &text::insert(&text, &line, choice), (&[], &[]));
+            self.save(plan, &text::insert(&text, &line, choice), Edit::default());
         }
     }
 
@@ -220,7 +233,7 @@ impl Editor {
         // Somebody else left it untidy.
         let untidy =
             if self.worker.random.random() { text::insert(&text, "\n", self.choice()) } else { text::format(&text) };
-        self.save(plan, &untidy, (&[], &[]));
+        self.save(plan, &untidy, Edit::default());
     }
 
     fn any(&mut self) -> Option<usize> {
@@ -268,18 +281,20 @@ impl Editor {
     }
 
     /// Saves a text that was made from what was read, in one of the ways that programs have.
-    fn save(&mut self, plan: usize, text: &str, tokens: (&[String], &[String])) {
+    fn save(&mut self, plan: usize, text: &str, edit: Edit<'_>) {
         self.saves += 1;
         let (signed, signature) = text::sign(text, self.number, self.saves);
         self.signed[plan] = Some(signature);
-        let ways = [Way::Over, Way::InParts, Way::Rename];
+        let ways = [Way::Over, Way::InParts, Way::Rename, Way::OldTime];
         let way = ways[self.worker.random.random_range(0..ways.len())];
-        self.write(plan, &signed, way, tokens);
+        self.write(plan, &signed, way, edit);
     }
 
-    fn write(&mut self, plan: usize, text: &str, way: Way, (adds, removes): (&[String], &[String])) {
-        let (checkout, file, has_git) = (&self.place.name, &self.plans[plan], self.place.has_git);
-        let asked = json!({ "checkout": checkout, "file": file, "adds": adds, "removes": removes, "git": has_git });
+    fn write(&mut self, plan: usize, text: &str, way: Way, Edit { adds, removes, rewords }: Edit<'_>) {
+        let (checkout, file) = (&self.place.name, &self.plans[plan]);
+        let line_of = |token: &String| Some((token.clone(), json!(text::take(text, token)?.1.trim_end())));
+        let lines: Map<String, Value> = rewords.iter().filter_map(line_of).collect();
+        let asked = json!({ "checkout": checkout, "file": file, "adds": adds, "removes": removes, "lines": lines });
         self.worker.invoke("save", asked.clone());
         let path = self.place.root.join(&self.plans[plan]);
         let mut saved = write(&path, text, way);
@@ -323,10 +338,13 @@ fn write(path: &Path, text: &str, way: Way) -> io::Result<()> {
             }
             file.sync_all()
         }
-        Way::Rename => {
+        Way::Rename | Way::OldTime => {
             let beside = path.with_extension("md~");
             let mut file = File::create(&beside)?;
             file.write_all(text.as_bytes())?;
+            if matches!(way, Way::OldTime) {
+                file.set_modified(std::fs::metadata(path)?.modified()?)?;
+            }
             file.sync_all()?;
             std::fs::rename(&beside, path)?;
             path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
@@ -352,6 +370,7 @@ pub(super) fn seen(checkout: &str, file: &str, text: &str, conflicts: &[String])
         "file": file,
         "digest": text::digest(text),
         "tokens": text::tokens(text),
+        "lines": text.lines().filter(|line| !text::tokens(line).is_empty()).collect::<Vec<_>>(),
         "twice": text::repeated(text),
         "conflicts": conflicts,
     })

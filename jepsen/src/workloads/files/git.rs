@@ -13,10 +13,20 @@ pub(super) fn git(root: &Path, arguments: &[&str]) -> bool {
         .args(["-c", "core.fsync=all"])
         .args(arguments)
         .env("GIT_TERMINAL_PROMPT", "0")
+        // Never a repository of somebody's: one above this folder, or one that a hook has named.
+        .env("GIT_CEILING_DIRECTORIES", root.parent().unwrap_or(root))
+        .env_remove("GIT_DIR")
+        .env_remove("GIT_WORK_TREE")
+        .env_remove("GIT_INDEX_FILE")
         // Whoever only looks takes no lock.
         .env("GIT_OPTIONAL_LOCKS", "0")
         .output();
     command.is_ok_and(|output| output.status.success())
+}
+
+/// Whether this machine has git.
+pub(crate) fn is_installed() -> bool {
+    git(Path::new("/"), &["--version"])
 }
 
 /// Makes a repository of a checkout whose plans are there; false = that can't be done here.

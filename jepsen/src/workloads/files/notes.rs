@@ -1,4 +1,6 @@
 //! Somebody who gives each new task of the plans a note, which no file shows. A task that begins anew loses it.
+//!
+//! Notes take their time under faults, so somebody else tells when the cluster has a task.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -33,6 +35,22 @@ pub(super) async fn write(mut worker: Worker, project: RecordId, plans: Arc<[Str
                 if has_failed {
                     break;
                 }
+            }
+        }
+    }
+}
+
+/// Tells of each task once, as soon as the cluster has it.
+pub(super) async fn tell(mut worker: Worker, project: RecordId, plans: Arc<[String]>) {
+    let mut told = BTreeSet::new();
+    while worker.turn().await {
+        for plan in plans.iter() {
+            // What can't be read now is read at the next turn.
+            let blocks = blocks(&worker, project, plan).await.unwrap_or_default();
+            let tokens = tasks(&blocks).into_iter().map(|(token, _)| token);
+            let new: Vec<&str> = tokens.filter(|token| told.insert((*token).to_owned())).collect();
+            if !new.is_empty() {
+                worker.note("known", json!(new), None);
             }
         }
     }

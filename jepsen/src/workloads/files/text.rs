@@ -8,8 +8,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 /// What all tokens begin with; digits follow.
 pub(crate) const TOKEN: &str = "jz";
 
-/// The last line of a whole text: where it is missing, only a part was read.
+/// The last heading of a whole text: where it is missing, only a part was read.
 const END: &str = "## The end of this plan\n";
+
+/// Stands behind it, and has to come through byte for byte though it is no task.
+const PROSE: &str = "Kept\tas it is: caf\u{e9}, cafe\u{301}, \u{65e5}\u{672c}, <b>, \\, and two blanks  \n";
 
 /// Words for titles, so that tasks differ by more than their tokens.
 const VERBS: [&str; 12] =
@@ -33,12 +36,12 @@ const THINGS: [&str; 12] = [
 
 /// What a plan begins with.
 pub(super) fn first(name: &str) -> String {
-    format!("# {name}\n\n{END}")
+    format!("# {name}\n\n{END}{PROSE}")
 }
 
 /// Whether it is all there.
 pub(super) fn is_whole(text: &str) -> bool {
-    text.starts_with("# ") && text.contains(END)
+    text.starts_with("# ") && text.contains(END) && text.contains(PROSE)
 }
 
 /// The same for the same text, whatever its last line ends with: each checkout has that its own way.
@@ -137,7 +140,10 @@ mod tests {
         assert!(is_whole(&plan) && !is_whole(&plan[..plan.len() - 1]) && !is_whole(""));
         let (one, two) = (token(1), token(12));
         let text = insert(&insert(&plan, &task(&one, 0), 0), &task(&two, 13), 1);
-        assert_eq!(text, format!("# Plan\n\n- [ ] Sew the torn door {one}\n- [ ] Buy twenty steel pegs {two}\n{END}"));
+        assert_eq!(
+            text,
+            format!("# Plan\n\n- [ ] Sew the torn door {one}\n- [ ] Buy twenty steel pegs {two}\n{END}{PROSE}")
+        );
         assert_eq!(tokens(&text), BTreeSet::from([one.as_str(), two.as_str()]));
         let (left, line) = take(&text, &one).unwrap();
         assert_eq!(tokens(&left), BTreeSet::from([two.as_str()]));
@@ -158,7 +164,8 @@ mod tests {
         let plan = first("Plan");
         let (once, _) = sign(&plan, 3, 1);
         let (twice, _) = sign(&once, 3, 2);
-        let expected = |saves| format!("# Plan\n\n- [ ] Oil both rusty hinges: editor 3 is at save {saves}\n{END}");
+        let expected =
+            |saves| format!("# Plan\n\n- [ ] Oil both rusty hinges: editor 3 is at save {saves}\n{END}{PROSE}");
         assert_eq!((once, twice), (expected(1), expected(2)));
     }
 }
