@@ -1,7 +1,7 @@
 //! Tasks of other programs: read from their files, and brought into texts and fields of a project.
 //!
 //! ```text
-//!   file or folder ─▶ read ─▶ Source: files, each with its tasks ─▶ fit: what of them is there already ─▶ new lines, then fields
+//!   file or folder ─▶ read, check ─▶ Source: files, each with its tasks ─▶ place, known: what is there already ─▶ fit: new lines, then fields
 //! ```
 //! | program | what is read |
 //! |---|---|
@@ -14,17 +14,22 @@
 //!
 //! It talks to no cluster. A file that can't be understood as a whole is refused as a whole.
 
+mod backlog;
 mod beads;
+mod check;
 mod database;
+pub mod dependencies;
 pub mod fit;
 mod github;
+pub mod known;
+mod name;
+pub mod place;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::io::Read as _;
 use std::path::{Path, PathBuf};
 
-use zyflow_machine::limits::NOTE_BYTES_MAX;
 use zyflow_machine::record::{Priority, Status};
 
 pub use beads::{Exported, line as beads_line};
@@ -41,8 +46,14 @@ const TASKS_PER_FILE: usize = 4_000;
 /// Most bytes of text in one made file. One of more than a mebibyte isn't synced, and people write on in it.
 const TEXT_BYTES_MAX: usize = 512 << 10;
 
+/// Most bytes of notes and labels in one made file. A change is read in one message of at most 16 MiB, and later imports add to it.
+const FIELD_BYTES_MAX: usize = 4 << 20;
+
 /// Bytes of a line beside its title: marks, indentation and a part of a heading.
 const LINE_BYTES: usize = 32;
+
+/// Why a file with NUL characters is refused: that is how UTF-16 without a byte order mark reads.
+const NO_TEXT: &str = "it has NUL characters, so it is in another encoding or no text: save the file as UTF-8";
 
 /// A program whose tasks can be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -107,6 +118,8 @@ pub struct File {
     pub tasks: Vec<Task>,
     /// The program had its tasks from this file. So what isn't in it any more was taken out, and they need no other name than their lines.
     pub is_mirrored: bool,
+    /// The program has archived or deleted the file, so it is never made again.
+    pub is_gone: bool,
 }
 
 impl File {
@@ -127,24 +140,21 @@ pub struct Source {
 }
 
 impl Source {
-    /// Gives each task to the made file that it stands in already, by its name.
+    /// Gives each task to the file that it stands in already. `homes` has these paths by the names of the tasks.
     pub fn gather(&mut self, homes: &BTreeMap<String, String>) {
-        let mut elsewhere: BTreeMap<&String, Vec<Task>> = BTreeMap::new();
-        for file in self.files.iter_mut().filter(|file| file.is_made()) {
-            let home = |task: &Task| homes.get(&task.name).filter(|home| **home != file.path);
-            let (gone, stay): (Vec<Task>, Vec<Task>) =
-                std::mem::take(&mut file.tasks).into_iter().partition(|task| home(task).is_some());
-            for task in gone {
-                if let Some(home) = homes.get(&task.name) {
-                    elsewhere.entry(home).or_default().push(task);
+        let mut elsewhere: BTreeMap<(&String, bool), Vec<Task>> = BTreeMap::new();
+        for file in &mut self.files {
+            for task in std::mem::take(&mut file.tasks) {
+                match homes.get(&task.name).filter(|home| **home != file.path) {
+                    Some(home) => elsewhere.entry((home, file.is_mirrored)).or_default().push(task),
+                    None => file.tasks.push(task),
                 }
             }
-            file.tasks = stay;
         }
-        for (path, tasks) in elsewhere {
-            match self.files.iter_mut().find(|file| file.is_made() && file.path == *path) {
+        for ((path, is_mirrored), tasks) in elsewhere {
+            match self.files.iter_mut().find(|file| file.is_mirrored == is_mirrored && file.path == *path) {
                 Some(file) => file.tasks.extend(tasks),
-                None => self.files.push(File { path: path.clone(), tasks, ..File::default() }),
+                None => self.files.push(File { path: path.clone(), tasks, is_mirrored, ..File::default() }),
             }
         }
         self.files.retain(|file| file.text.is_some() || !file.tasks.is_empty());
@@ -208,46 +218,35 @@ pub fn read(
     let (path, program) = found(path, program)?;
     let usual = format!("openspec/changes/imported-{}/tasks.md", program.name());
     let into = into.unwrap_or(&usual);
-    let mut source = match program {
-        Program::Backlog => return backlog(&path),
+    Ok(match program {
+        Program::Backlog => backlog::read(&path)?,
         Program::Zyflow => database::read(&path, only, into)?,
         Program::Beads => made(beads::read(&path, &text_of(&path)?)?, into),
         Program::Github => made(github::read(&path, &text_of(&path)?)?, into),
-    };
-    source.files.retain(|file| !file.tasks.is_empty());
-    let long = source.files.iter().flat_map(|file| &file.tasks).filter(|task| task.note.len() > NOTE_BYTES_MAX);
-    let told = long.map(|task| format!("the note of {} was cut to {NOTE_BYTES_MAX} bytes", task.name));
-    let told: Vec<String> = told.collect();
-    source.notes.extend(told);
-    Ok(source)
+    })
 }
 
 /// Tasks without a file of their own, in files that are made for them.
 fn made((tasks, notes): (Vec<Task>, Vec<String>), into: &str) -> Source {
-    let file = |(nth, tasks): (usize, Vec<Task>)| {
-        let path = match (nth, into.rsplit_once('/')) {
-            (0, _) => into.to_owned(),
-            (_, Some((folder, name))) => format!("{folder}-{}/{name}", nth + 1),
-            (_, None) => format!("{}-{into}", nth + 1),
-        };
-        File { path, text: None, tasks, is_mirrored: false }
-    };
+    let file = |(nth, tasks): (usize, Vec<Task>)| File { path: place::part(into, nth), tasks, ..File::default() };
     Source { files: parts(tasks).into_iter().enumerate().map(file).collect(), notes }
 }
 
 /// Tasks in order, in parts that one file can hold.
 fn parts(tasks: Vec<Task>) -> Vec<Vec<Task>> {
-    let (mut parts, mut bytes) = (Vec::<Vec<Task>>::new(), 0);
+    let (mut parts, mut text_bytes, mut field_bytes) = (Vec::<Vec<Task>>::new(), 0, 0);
     for task in tasks {
-        let size = task.title.len() + LINE_BYTES;
+        let text = task.title.len() + task.heading.as_ref().map_or(0, String::len) + LINE_BYTES;
+        let fields = task.note.len() + task.labels.iter().map(String::len).sum::<usize>();
+        let has_room = text_bytes + text <= TEXT_BYTES_MAX && field_bytes + fields <= FIELD_BYTES_MAX;
         match parts.last_mut() {
-            Some(part) if part.len() < TASKS_PER_FILE && bytes + size <= TEXT_BYTES_MAX => {
+            Some(part) if has_room && part.len() < TASKS_PER_FILE => {
                 part.push(task);
-                bytes += size;
+                (text_bytes, field_bytes) = (text_bytes + text, field_bytes + fields);
             }
             _ => {
                 parts.push(vec![task]);
-                bytes = size;
+                (text_bytes, field_bytes) = (text, fields);
             }
         }
     }
@@ -299,55 +298,33 @@ fn text_of(path: &Path) -> Result<String, ImportError> {
         return Err(ImportError::content(path, "as a whole", format!("it has more than {BYTES_MAX} bytes")));
     }
     let wide = |unit: fn([u8; 2]) -> u16| {
-        let units: Vec<u16> = bytes[2..].chunks_exact(2).map(|pair| unit([pair[0], pair[1]])).collect();
-        String::from_utf16(&units).map_err(|error| ImportError::content(path, "as a whole", error.to_string()))
+        let (pairs, rest) = bytes[2..].as_chunks::<2>();
+        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
+        let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
+        text.ok_or_else(|| ImportError::content(path, "as a whole", "it has half a character: export it again"))
     };
-    match bytes.as_slice() {
-        [0xff, 0xfe, ..] => wide(u16::from_le_bytes),
-        [0xfe, 0xff, ..] => wide(u16::from_be_bytes),
+    let text = match bytes.as_slice() {
+        [0xff, 0xfe, ..] => wide(u16::from_le_bytes)?,
+        [0xfe, 0xff, ..] => wide(u16::from_be_bytes)?,
         _ => {
-            let text = String::from_utf8(bytes.clone()).map_err(|error| {
-                let place = format!("byte {}", error.utf8_error().valid_up_to());
-                ImportError::content(path, place, "it isn't UTF-8: save the file as UTF-8")
+            let text = str::from_utf8(&bytes).map_err(|error| {
+                let place = format!("byte {}", error.valid_up_to());
+                ImportError::content(path, place, "it isn't UTF-8, or was cut off there: save all of it as UTF-8")
             })?;
-            Ok(text.strip_prefix('\u{feff}').map(str::to_owned).unwrap_or(text))
+            text.strip_prefix('\u{feff}').unwrap_or(text).to_owned()
         }
+    };
+    if text.contains('\0') {
+        return Err(ImportError::content(path, "as a whole", NO_TEXT));
     }
+    Ok(text)
 }
 
-/// The files of a folder of Backlog.md, by the paths that they have beside it.
-fn backlog(path: &Path) -> Result<Source, ImportError> {
-    let failed = |path: &Path| {
-        let path = path.to_owned();
-        move |source| ImportError::File { path, source }
-    };
-    let (root, folder) = ["backlog", ".backlog"]
+/// What is told of the words in a column that mean nothing here, with how many tasks have each.
+fn unknown_words(column: &str, counts: BTreeMap<String, usize>) -> impl Iterator<Item = String> {
+    counts
         .into_iter()
-        .find(|folder| path.join(folder).join("tasks").is_dir())
-        .map_or_else(|| (path.to_owned(), "backlog"), |folder| (path.join(folder), folder));
-    let mut source = Source::default();
-    for part in ["tasks", "completed"] {
-        let place = root.join(part);
-        if !place.is_dir() {
-            continue;
-        }
-        for entry in fs::read_dir(&place).map_err(failed(&place))? {
-            let file = entry.map_err(failed(&place))?.path();
-            let is_markdown = file.extension().is_some_and(|extension| extension.eq_ignore_ascii_case("md"));
-            let Some(name) = file.file_name().and_then(|name| name.to_str()).filter(|_| is_markdown) else { continue };
-            let is_task = name.to_lowercase() != "readme.md";
-            match zyflow_spec::decode(&fs::read(&file).map_err(failed(&file))?) {
-                Ok((text, _)) if is_task => {
-                    let path = format!("{folder}/{part}/{name}");
-                    source.files.push(File { path, text: Some(text), ..File::default() });
-                }
-                Ok(_) => {}
-                Err(error) => source.notes.push(format!("{} was left out: {error}", file.display())),
-            }
-        }
-    }
-    source.files.sort_by(|one, other| one.path.cmp(&other.path));
-    Ok(source)
+        .map(move |(word, count)| format!("tasks whose {column} `{word}` is unknown here, and became a label: {count}"))
 }
 
 /// One line of words, whatever stood there.
@@ -406,6 +383,8 @@ mod tests {
         assert_eq!(shown, [(into, TASKS_PER_FILE - 1), ("openspec/changes/x-2/tasks.md", 1)]);
         let long = Task { title: "x".repeat(TEXT_BYTES_MAX / 2), ..Task::default() };
         assert_eq!(made((vec![long; 3], Vec::new()), into).files.len(), 3, "each file stays under its limit");
+        let noted = Task { note: "x".repeat(FIELD_BYTES_MAX / 2), ..Task::default() };
+        assert_eq!(made((vec![noted; 3], Vec::new()), into).files.len(), 2, "each change can be read in one message");
     }
 
     #[test]
@@ -419,5 +398,9 @@ mod tests {
         }
         fs::write(&path, b"caf\xe9").unwrap();
         assert!(text_of(&path).unwrap_err().to_string().contains("byte 3: it isn't UTF-8"));
+        fs::write(&path, &utf16[..utf16.len() - 1]).unwrap();
+        assert!(text_of(&path).unwrap_err().to_string().contains("it has half a character"));
+        fs::write(&path, b"T\0i\0").unwrap();
+        assert!(text_of(&path).unwrap_err().to_string().contains("another encoding"));
     }
 }

@@ -1,17 +1,17 @@
 //! `zyflow import`: tasks of other programs, first as lines of task files, then with all that the other program knew of them.
 
-use std::collections::BTreeMap;
+mod limits;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::path::PathBuf;
 
 use serde_json::json;
-use zyflow_checkout::FilePath;
-use zyflow_checkout::fields::Runtime;
-use zyflow_checkout::globs::Globs;
+use zyflow_checkout::fields::{Runtime, written};
 use zyflow_checkout::plan::Side;
-use zyflow_machine::command::{BlockOp, Body, EditMode, TaskField};
+use zyflow_machine::command::{BlockOp, BlockRef, Body, EditMode};
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::record::Project;
+use zyflow_machine::record::{Project, Status};
 
 use super::change_text;
 use super::context::Context;
@@ -20,14 +20,16 @@ use super::resolve;
 use crate::client::Client;
 use crate::code::Code;
 use crate::coordinator::Change;
-use crate::import::{File, ImportError, Program, Source, fit, read};
+use crate::import::known::{self, Line};
+use crate::import::place::Places;
+use crate::import::{File, ImportError, Program, Source, dependencies, fit, read};
 use crate::read::{Consistency, Document, Read, Row};
 use crate::session::Session;
 
 /// Operations in one command: those of a few thousand tasks, with notes of usual length far below a command's limit.
 const OPS_PER_COMMAND: usize = 4_000;
 
-/// Bytes of notes in one command.
+/// Bytes of notes, labels and lines in one command.
 const BYTES_PER_COMMAND: usize = 2 << 20;
 
 #[derive(Debug, clap::Args)]
@@ -62,14 +64,38 @@ impl From<ImportError> for Failure {
     }
 }
 
-/// What becomes of one file.
-struct Fitted<'s> {
-    file: &'s File,
-    there: Option<RecordId>,
+/// What the cluster has of one file.
+struct Found {
+    /// The change that it is, where there is one.
+    there: Option<There>,
+    /// For each of its tasks, the one that it is there.
+    known: Vec<Option<RecordId>>,
+}
+
+/// A change as it was read.
+struct There {
+    id: RecordId,
+    revision: Revision,
+    document: Document,
+    change: Change,
+}
+
+/// The lines that one file gets.
+enum Lines {
+    /// It has all of its tasks.
+    Complete,
+    /// Its whole text, with the tasks that are missing.
+    Text(String),
+    /// The tasks that are missing stay out, for this reason.
+    LeftOut(&'static str),
+}
+
+/// How many tasks of one file come, get a field, stay as they are, and don't come.
+struct Counts {
     added: usize,
     updated: usize,
-    /// The text that it needs, if it needs another one.
-    text: Option<String>,
+    unchanged: usize,
+    left_out: usize,
 }
 
 struct Import<'c> {
@@ -82,67 +108,135 @@ struct Import<'c> {
 pub(super) async fn run(context: &Context, args: ImportArgs) -> Result<Report, Failure> {
     let mut source = read(&args.path, args.from, args.only.as_deref(), args.into.as_deref())?;
     if source.files.is_empty() {
+        tell(&source.notes);
         return Err(Failure::new(Code::NotFound, format!("{} has no tasks to import", args.path.display())));
     }
     let client = context.client()?;
     let project = resolve::project(&client, context.read_now(), &args.project).await?.value;
-    check_paths(&source, &project.record)?;
     let session = Session::new(client.clone(), context.author(), 0);
     let import = Import { context, client, project, session };
-    import.gather(&mut source).await?;
-    let mut fitted = import.fit(&source).await?;
-    fitted.retain(|fitted| fitted.text.is_some() || fitted.there.is_some());
+    let project = &import.project.record;
+
+    let places = import.places(&source).await?;
+    import.gather(&mut source, &places).await?;
+    let found = import.find(&source, &places).await?;
+    let lines: Vec<Lines> = source.files.iter().zip(&found).map(|(file, found)| found.lines(file, project)).collect();
+    limits::check(&source, &found, &lines, &places, project)?;
+    let ids = ids(&source, &found, |nth| matches!(lines[nth], Lines::Text(_)));
+    dependencies::keep_possible(&mut source, &ids, found.iter().filter_map(Found::change));
+    let each = || source.files.iter().zip(&found).zip(&lines);
+    let counts: Vec<Counts> = each().map(|((file, found), lines)| found.counts(file, lines, &ids)).collect();
+    tell(&source.notes);
+    tell(&left_out(&lines, &counts));
+    tell(&forbidden(&source, &found, &lines, project));
+
     let mut point = None;
-    if !args.dry_run && fitted.iter().any(|fitted| fitted.added + fitted.updated > 0) {
+    if !args.dry_run && counts.iter().any(|counts| counts.added + counts.updated > 0) {
         point = Some(import.create_point().await?);
-        import.write(&fitted).await?;
+        for ((file, found), lines) in each() {
+            if let Lines::Text(text) = lines {
+                import.write(file, found.there.as_ref(), text).await?;
+            }
+        }
         import.set_fields(&source).await?;
         // A session that can't be closed in time expires by itself.
         let _ = import.session.end(context.within()).await;
     }
-    for note in &source.notes {
-        // Also told to programs, as it is about what isn't there. A closed stderr changes nothing.
-        let _ = writeln!(std::io::stderr(), "{note}");
-    }
     match &point {
         Some(point) => context.remark(&format!("to undo it: zyflow rollback {point} --project {}", args.project)),
         None if args.dry_run => context.remark("nothing was imported, because of --dry-run"),
-        None => context.remark("nothing was imported: all of it is there already"),
+        None => context.remark("nothing was imported: there is no task to add, and no unset field to fill in"),
     }
-    let item = |fitted: &Fitted<'_>| {
-        let all = fitted.file.tasks.len().max(1);
-        let unchanged = all.saturating_sub(fitted.added + fitted.updated);
+    let item = |((file, found), counts): ((&File, &Found), &Counts)| {
         json!({
-            "change": fitted.file.path, "added": fitted.added, "updated": fitted.updated, "unchanged": unchanged,
-            "point": point,
+            "change": found.change().map_or(&file.path, |change| &change.path), "added": counts.added,
+            "updated": counts.updated, "unchanged": counts.unchanged, "left_out": counts.left_out, "point": point,
         })
     };
-    let items = fitted.iter().map(item).collect();
-    Ok(Output::List { columns: &["change", "added", "updated", "unchanged"], items, revision: None }.into())
+    let items = source.files.iter().zip(&found).zip(&counts).map(item).collect();
+    let columns = &["change", "added", "updated", "unchanged", "left_out"];
+    Ok(Output::List { columns, items, revision: None }.into())
 }
 
-/// Files that the project doesn't sync would be in no checkout.
-fn check_paths(source: &Source, project: &Project) -> Result<(), Failure> {
-    let globs = Globs::new(&project.files);
-    for file in &source.files {
-        let path = FilePath::parse(&file.path)
-            .map_err(|error| Failure::new(Code::Usage, format!("{}: {error}", file.path)))?;
-        if !globs.is_file(&path) {
-            let files = project.files.join(", ");
-            let advice = if file.text.is_some() {
-                let folder = file.path.rsplit_once('/').map_or("", |(folder, _)| folder);
-                format!("Create a project for it with `zyflow project create NAME --files '{folder}/*.md'`")
-            } else {
-                "Choose another path with --into".to_owned()
-            };
-            let message = format!(
-                "{path} would be in no checkout, because project {} has only these files: {files}. {advice}",
-                project.name
-            );
-            return Err(Failure::new(Code::Usage, message));
+/// Notes are also told to programs, as they are about what isn't there.
+fn tell(notes: &[String]) {
+    for note in notes {
+        // A closed stderr changes nothing.
+        let _ = writeln!(std::io::stderr(), "{note}");
+    }
+}
+
+/// The tasks of an import by their names. Those that the n-th file still gets, where `adds` says so, are numbered instead.
+fn ids(source: &Source, found: &[Found], adds: impl Fn(usize) -> bool) -> BTreeMap<String, BlockRef> {
+    let (mut ids, mut new) = (BTreeMap::new(), (0..).map(BlockRef::New));
+    for (nth, (file, found)) in source.files.iter().zip(found).enumerate() {
+        for (task, known) in file.tasks.iter().zip(&found.known) {
+            let id = known.map(BlockRef::Known).or_else(|| new.next().filter(|_| adds(nth)));
+            ids.extend(id.map(|id| (task.name.clone(), id)));
         }
     }
-    Ok(())
+    ids
+}
+
+/// Why tasks are left out, with how many.
+fn left_out(lines: &[Lines], counts: &[Counts]) -> Vec<String> {
+    let mut reasons: BTreeMap<&str, usize> = BTreeMap::new();
+    for (lines, counts) in lines.iter().zip(counts) {
+        if let Lines::LeftOut(reason) = lines {
+            *reasons.entry(reason).or_default() += counts.left_out;
+        }
+    }
+    reasons.iter().map(|(reason, count)| format!("tasks that were left out, because {reason}: {count}")).collect()
+}
+
+/// The steps of status that the project doesn't allow, with how many tasks would take each.
+fn forbidden(source: &Source, found: &[Found], lines: &[Lines], project: &Project) -> Vec<String> {
+    let mut steps: BTreeMap<(Status, Status), usize> = BTreeMap::new();
+    for ((file, found), lines) in source.files.iter().zip(found).zip(lines) {
+        let all = fit::steps(file, &found.known, found.change(), matches!(lines, Lines::Text(_)));
+        for step in all.into_iter().filter(|(from, to)| !project.policy.value.allows(*from, *to)) {
+            *steps.entry(step).or_default() += 1;
+        }
+    }
+    let told = steps.iter().map(|((from, to), count)| {
+        format!("tasks that stay {from}, because project {} allows no step from there to {to}: {count}", project.name)
+    });
+    told.collect()
+}
+
+impl Found {
+    fn change(&self) -> Option<&Change> {
+        self.there.as_ref().map(|there| &there.change)
+    }
+
+    fn lines(&self, file: &File, project: &Project) -> Lines {
+        if let Some(text) = &file.text {
+            return if self.there.is_some() { Lines::Complete } else { Lines::Text(text.clone()) };
+        }
+        if self.known.iter().all(Option::is_some) {
+            return Lines::Complete;
+        }
+        if self.there.is_none() && file.is_gone {
+            return Lines::LeftOut("their change was archived or deleted");
+        }
+        if self.there.is_none() && file.is_mirrored && !limits::is_synced(&file.path, project) {
+            return Lines::LeftOut("the project doesn't sync the file of their change");
+        }
+        let now = self.change().map(|change| change.blocks.iter().map(|part| part.block.print()).collect::<String>());
+        let text = fit::with_missing(file, &self.known, now.as_deref(), &title(&file.path));
+        text.map_or(Lines::LeftOut("the file of their change has no line with their title"), Lines::Text)
+    }
+
+    fn counts(&self, file: &File, lines: &Lines, ids: &BTreeMap<String, BlockRef>) -> Counts {
+        // A file that comes as it stands is one task.
+        let (all, there) = match file.text {
+            Some(_) => (1, usize::from(self.there.is_some())),
+            None => (file.tasks.len(), self.known.iter().flatten().count()),
+        };
+        let updated = self.change().map_or(0, |change| fit::fields(file, &self.known, change, ids).len());
+        let added = if matches!(lines, Lines::Text(_)) { all - there } else { 0 };
+        Counts { added, updated, unchanged: there - updated, left_out: all - there - added }
+    }
 }
 
 impl Import<'_> {
@@ -151,63 +245,85 @@ impl Import<'_> {
         Read { consistency: Consistency::Linearizable, ..self.context.read_now() }
     }
 
-    /// The change of each path.
-    async fn changes(&self) -> Result<BTreeMap<String, RecordId>, Failure> {
+    async fn places(&self, source: &Source) -> Result<Places, Failure> {
         let found = self.client.changes(self.read(), self.project.id).await?.value;
-        Ok(found.into_iter().filter_map(|row| Some((row.record?.path, row.id))).collect())
+        Ok(Places::new(found.into_iter().filter_map(|row| Some((row.record?.path, row.id))).collect(), source))
     }
 
-    async fn document(&self, change: RecordId) -> Result<(Revision, Document), Failure> {
-        let found = self.client.document(self.read(), change).await?;
-        Ok((found.revision, found.value))
+    async fn there(&self, path: &str, id: RecordId) -> Result<There, Failure> {
+        let found = self.client.document(self.read(), id).await?;
+        let change = Change::new(path, &found.value, &self.project.record.policy.value);
+        Ok(There { id, revision: found.revision, document: found.value, change })
     }
 
-    fn coordinated(&self, path: &str, document: &Document) -> Change {
-        Change::new(path, document, &self.project.record.policy.value)
+    /// The tasks of a change, with the titles that they were imported with where nothing else tells which they are.
+    async fn lines_of(&self, there: &There) -> Result<Vec<Line>, Failure> {
+        let mut lines = known::lines(&there.change);
+        let revisions: BTreeSet<Revision> = lines.iter().filter_map(|line| line.first_titled).collect();
+        for revision in revisions {
+            let then = match self.client.document(Read { at: Some(revision), ..self.read() }, there.id).await {
+                Ok(then) => Change::new(&there.change.path, &then.value, &there.change.policy),
+                // The history doesn't reach that far any more.
+                Err(error) if error.code() == Code::Revision => continue,
+                Err(error) => return Err(error.into()),
+            };
+            let mut titles: BTreeMap<RecordId, String> =
+                known::lines(&then).into_iter().map(|line| (line.id, line.title)).collect();
+            for line in lines.iter_mut().filter(|line| line.first_titled == Some(revision)) {
+                if let Some(title) = titles.remove(&line.id) {
+                    line.title = title;
+                }
+            }
+        }
+        Ok(lines)
     }
 
-    /// Gives each task to the made file that it stands in already: where there are several, others may have come or gone since.
-    async fn gather(&self, source: &mut Source) -> Result<(), Failure> {
-        let changes = self.changes().await?;
-        let made: Vec<String> =
-            source.files.iter().filter(|file| file.is_made()).map(|file| file.path.clone()).collect();
+    /// Gives each task to the file that it stands in already: where there are several, others may have come or gone since.
+    async fn gather(&self, source: &mut Source, places: &Places) -> Result<(), Failure> {
+        // The files that are made for the import are parts of one list.
+        let mut parts = source.files.iter().filter(|file| file.is_made());
+        let made = parts.next().cloned().map(|mut first| {
+            first.tasks.extend(parts.flat_map(|part| part.tasks.iter().cloned()));
+            first
+        });
+        let mirrored: Vec<&File> = source.files.iter().filter(|file| file.is_mirrored).collect();
         let mut homes = BTreeMap::new();
-        for (path, id) in changes.iter().filter(|(path, _)| made.iter().any(|made| is_sibling(made, path))) {
-            let (_, document) = self.document(*id).await?;
-            let names = fit::names(&self.coordinated(path, &document));
-            homes.extend(names.into_iter().map(|name| (name, path.clone())));
+        for file in made.iter().chain(mirrored) {
+            let (around, own) = (places.around(file), places.of(file));
+            if file.is_mirrored && around.len() == usize::from(own.is_some()) {
+                continue;
+            }
+            let (mut lines, mut paths) = (Vec::new(), BTreeMap::new());
+            for (path, id) in around {
+                let more = self.lines_of(&self.there(path, id).await?).await?;
+                let home = if own == Some((path, id)) { &file.path } else { path };
+                paths.extend(more.iter().map(|line| (line.id, home)));
+                lines.extend(more);
+            }
+            for (task, id) in file.tasks.iter().zip(known::known(file, &lines)) {
+                homes.extend(id.and_then(|id| paths.get(&id)).map(|path| (task.name.clone(), (*path).clone())));
+            }
         }
         source.gather(&homes);
         Ok(())
     }
 
-    async fn fit<'s>(&self, source: &'s Source) -> Result<Vec<Fitted<'s>>, Failure> {
-        let changes = self.changes().await?;
-        let mut fitted = Vec::new();
+    /// What the cluster has of each file.
+    async fn find(&self, source: &Source, places: &Places) -> Result<Vec<Found>, Failure> {
+        let mut found = Vec::new();
         for file in &source.files {
-            let there = place(&changes, file);
-            let one = match (&file.text, there) {
-                (Some(_), Some(_)) => Fitted { file, there, added: 0, updated: 0, text: None },
-                (Some(text), None) => Fitted { file, there, added: 1, updated: 0, text: Some(text.clone()) },
-                (None, None) => {
-                    let text = fit::with_missing(file, &vec![None; file.tasks.len()], None, &title(&file.path));
-                    Fitted { file, there, added: file.tasks.len(), updated: 0, text }
-                }
-                (None, Some(change)) => {
-                    let (_, document) = self.document(change).await?;
-                    let change = self.coordinated(&file.path, &document);
-                    let known = fit::known(file, &change);
-                    let now: String = change.blocks.iter().map(|part| part.block.print()).collect();
-                    let text = fit::with_missing(file, &known, Some(&now), "");
-                    let missing = known.iter().filter(|known| known.is_none()).count();
-                    let added = if text.is_some() { missing } else { 0 };
-                    let updated = fit::fields(file, &known, &change, &BTreeMap::new()).len();
-                    Fitted { file, there, added, updated, text }
-                }
-            };
-            fitted.push(one);
+            found.push(self.find_file(file, places).await?);
         }
-        Ok(fitted)
+        Ok(found)
+    }
+
+    async fn find_file(&self, file: &File, places: &Places) -> Result<Found, Failure> {
+        let Some((path, id)) = places.of(file) else {
+            return Ok(Found { there: None, known: vec![None; file.tasks.len()] });
+        };
+        let there = self.there(path, id).await?;
+        let known = known::known(file, &self.lines_of(&there).await?);
+        Ok(Found { there: Some(there), known })
     }
 
     /// A name for the moment before, so that one command undoes all.
@@ -230,43 +346,35 @@ impl Import<'_> {
         Ok(accepted(outcome, what).map_err(failed)?.0)
     }
 
-    /// New files, and new lines in those that are there.
-    async fn write(&self, fitted: &[Fitted<'_>]) -> Result<(), Failure> {
-        let policy = &self.project.record.policy.value;
-        for one in fitted {
-            let Some(text) = &one.text else { continue };
-            let path = &one.file.path;
-            let (side, runtime) = match one.there {
-                None => (Side::Absent, Runtime::default()),
-                Some(change) => {
-                    let (revision, document) = self.document(change).await?;
-                    let text = change_text::known_text(&document, revision);
-                    (Side::Live { change, text }, change_text::runtime(&document))
-                }
-            };
-            if let Some(body) = change_text::command(path, self.project.id, text, &side, policy, runtime) {
-                self.propose(body, &format!("change {path}")).await?;
+    /// A new file, or new lines in one that is there. It is an edit of the text that was read, so what others have written since stays.
+    async fn write(&self, file: &File, there: Option<&There>, text: &str) -> Result<(), Failure> {
+        let (side, runtime) = match there {
+            None => (Side::Absent, Runtime::default()),
+            Some(There { id, revision, document, .. }) => {
+                let text = change_text::known_text(document, *revision);
+                (Side::Live { change: *id, text }, change_text::runtime(document))
             }
+        };
+        let policy = &self.project.record.policy.value;
+        if let Some(body) = change_text::command(&file.path, self.project.id, text, &side, policy, runtime) {
+            self.propose(body, &format!("change {}", file.path)).await?;
         }
         Ok(())
     }
 
     /// What the lines don't say. All tasks are there by now, so each can wait for any other.
     async fn set_fields(&self, source: &Source) -> Result<(), Failure> {
-        let changes = self.changes().await?;
-        let (mut found, mut ids) = (Vec::new(), BTreeMap::new());
-        for file in source.files.iter().filter(|file| file.text.is_none()) {
-            let Some(id) = place(&changes, file) else { continue };
-            let (revision, document) = self.document(id).await?;
-            let change = self.coordinated(&file.path, &document);
-            let known = fit::known(file, &change);
-            ids.extend(file.tasks.iter().zip(&known).filter_map(|(task, id)| Some((task.name.clone(), (*id)?))));
-            found.push((file, id, revision, change, known));
+        if source.files.iter().all(|file| file.tasks.is_empty()) {
+            return Ok(());
         }
-        for (file, id, revision, change, known) in found {
-            for ops in commands(fit::fields(file, &known, &change, &ids)) {
-                let body = Body::Edit { change: id, base: revision, mode: EditMode::Merge, ops, conflicts: Vec::new() };
-                self.propose(body, &format!("change {}", file.path)).await?;
+        let found = self.find(source, &self.places(source).await?).await?;
+        let ids = ids(source, &found, |_| false);
+        for (file, found) in source.files.iter().zip(&found) {
+            let Some(there) = &found.there else { continue };
+            for ops in commands(fit::fields(file, &found.known, &there.change, &ids)) {
+                let (change, base) = (there.id, there.revision);
+                let body = Body::Edit { change, base, mode: EditMode::Merge, ops, conflicts: Vec::new() };
+                self.propose(body, &format!("change {}", there.change.path)).await?;
             }
         }
         Ok(())
@@ -277,7 +385,7 @@ impl Import<'_> {
 fn commands(tasks: Vec<Vec<BlockOp>>) -> Vec<Vec<BlockOp>> {
     let (mut commands, mut bytes) = (vec![Vec::new()], 0);
     for ops in tasks {
-        let size: usize = ops.iter().map(note_bytes).sum();
+        let size: usize = ops.iter().map(text_bytes).sum();
         let last = commands.last().map_or(0, Vec::len);
         if last > 0 && (last + ops.len() > OPS_PER_COMMAND || bytes + size > BYTES_PER_COMMAND) {
             commands.push(Vec::new());
@@ -290,35 +398,12 @@ fn commands(tasks: Vec<Vec<BlockOp>>) -> Vec<Vec<BlockOp>> {
     commands
 }
 
-fn note_bytes(op: &BlockOp) -> usize {
+fn text_bytes(op: &BlockOp) -> usize {
+    if let BlockOp::SetText { lead, text, .. } = op {
+        return lead.len() + text.len();
+    }
     let BlockOp::SetFields { fields, .. } = op else { return 0 };
-    let note = |field: &TaskField| if let TaskField::Note(note) = field { note.len() } else { 0 };
-    fields.iter().map(note).sum()
-}
-
-/// The change with the path of a file. One of the program's own may lie in OpenSpec's archive by now.
-fn place(changes: &BTreeMap<String, RecordId>, file: &File) -> Option<RecordId> {
-    let archived = || {
-        let name = file.path.strip_prefix("openspec/changes/").filter(|_| file.is_mirrored)?;
-        let is_it = |path: &str| {
-            let dated = path.strip_prefix("openspec/changes/archive/")?;
-            // YYYY-MM-DD-NAME
-            Some(dated.get(11..)? == name)
-        };
-        changes.iter().find(|(path, _)| is_it(path) == Some(true)).map(|(_, id)| *id)
-    };
-    changes.get(&file.path).copied().or_else(archived)
-}
-
-/// Whether both are files of one import: `a/tasks.md` and `a-2/tasks.md`.
-fn is_sibling(made: &str, path: &str) -> bool {
-    let stem = |path: &str| {
-        let (folder, name) = path.rsplit_once('/').unwrap_or(("", path));
-        let (stem, number) = folder.rsplit_once('-').unwrap_or((folder, ""));
-        let stem = if number.parse::<u32>().is_ok() { stem } else { folder };
-        format!("{stem}/{name}")
-    };
-    made == path || stem(made) == stem(path)
+    fields.iter().filter_map(written).map(|value| value.len()).sum()
 }
 
 /// The title of a made file: the name of its folder.
@@ -332,29 +417,8 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_archived_change_is_found_by_its_name() {
-        let id = RecordId::from_u64(7);
-        let changes: BTreeMap<_, _> =
-            [("openspec/changes/archive/2026-01-02-add-login/tasks.md".to_owned(), id)].into();
-        let file = |is_mirrored| File {
-            path: "openspec/changes/add-login/tasks.md".to_owned(),
-            is_mirrored,
-            ..File::default()
-        };
-        assert_eq!(place(&changes, &file(true)), Some(id));
-        assert_eq!(place(&changes, &file(false)), None);
-    }
-
-    #[test]
-    fn files_of_one_import_are_known_by_their_paths() {
-        let first = "openspec/changes/imported-beads/tasks.md";
-        assert!(is_sibling(first, first) && is_sibling(first, "openspec/changes/imported-beads-2/tasks.md"));
-        assert!(!is_sibling(first, "openspec/changes/imported-github/tasks.md") && !is_sibling(first, "tasks.md"));
-    }
-
-    #[test]
     fn a_command_takes_as_many_tasks_as_fit() {
-        use zyflow_machine::command::BlockRef;
+        use zyflow_machine::command::TaskField;
         let note = |bytes: usize| {
             let fields = vec![TaskField::Note("x".repeat(bytes))];
             vec![BlockOp::SetFields { block: BlockRef::New(0), fields }]

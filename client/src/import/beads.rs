@@ -1,12 +1,12 @@
 //! beads' JSON lines: one issue a line, read and written.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
 use zyflow_machine::record::{Priority, Status};
 
-use super::{ImportError, NAME_LABEL, Task, note, one_line};
+use super::{ImportError, NAME_LABEL, Task, check, note, one_line, unknown_words};
 
 /// An issue, as far as ZyFlow has a place for it. Later versions may have more.
 #[derive(Debug, Deserialize)]
@@ -45,38 +45,55 @@ struct Comment {
 
 /// The tasks of a file of issues, and what was left out.
 pub(super) fn read(path: &Path, text: &str) -> Result<(Vec<Task>, Vec<String>), ImportError> {
+    if text.trim_start().starts_with('[') {
+        let reason = "it is one JSON array, and not one issue a line: write the file with `bd export`";
+        return Err(ImportError::content(path, "as a whole", reason));
+    }
     let (mut tasks, mut notes, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
-    let mut left_out = 0;
+    let (mut left_out, mut others, mut statuses) = (0, BTreeMap::<String, usize>::new(), BTreeMap::new());
     for (line, number) in text.lines().zip(1..).filter(|(line, _)| !line.trim().is_empty()) {
-        let place = || format!("line {number}");
-        let issue: Issue = serde_json::from_str(line).map_err(|error| {
-            let reason = if error.is_eof() { "it ends early".to_owned() } else { format!("it is no issue: {error}") };
-            ImportError::content(path, place(), reason)
-        })?;
+        let place = format!("line {number}");
+        let refused = |reason: String| ImportError::content(path, &place, reason);
+        let failed = |error: serde_json::Error| {
+            if error.is_eof() {
+                return refused("it ends early".to_owned());
+            }
+            refused(format!("it is no issue, or one of a later version of beads: {error}"))
+        };
+        let record: serde_json::Value = serde_json::from_str(line).map_err(failed)?;
+        if let Some(kind) = record["_type"].as_str().filter(|kind| *kind != "issue") {
+            *others.entry(kind.to_owned()).or_default() += 1;
+            continue;
+        }
+        let issue = Issue::deserialize(record).map_err(failed)?;
         let is_task = issue.status.as_deref() != Some("tombstone") && issue.ephemeral != Some(true);
         if !is_task || issue.kind.as_deref() == Some("message") {
             left_out += 1;
         } else if seen.insert(issue.id.clone()) {
-            tasks.push(task(issue));
+            tasks.push(check::task(task(issue, &mut statuses), &place, &mut notes).map_err(refused)?);
         } else {
-            return Err(ImportError::content(path, place(), format!("it has the issue {} again", issue.id)));
+            return Err(refused(format!("it has the issue {} again", issue.id)));
         }
     }
     if left_out > 0 {
         notes.push(format!("{left_out} deleted issues and messages were left out"));
     }
+    notes.extend(others.iter().map(|(kind, count)| format!("lines of the type `{kind}` that were left out: {count}")));
+    notes.extend(unknown_words("status", statuses));
     Ok((tasks, notes))
 }
 
-fn task(issue: Issue) -> Task {
+/// The task that an issue is. A status that is unknown here is counted in `statuses`.
+fn task(issue: Issue, statuses: &mut BTreeMap<String, usize>) -> Task {
     let mut labels: BTreeSet<String> = issue.labels.unwrap_or_default().into_iter().collect();
     labels.extend(issue.kind.filter(|kind| kind != "task"));
     let status = match issue.status.as_deref().unwrap_or("open") {
-        "open" => Status::Todo,
+        "" | "open" => Status::Todo,
         "in_progress" | "hooked" => Status::InProgress,
         "blocked" => Status::Blocked,
         "closed" => Status::Done,
         other => {
+            *statuses.entry(other.to_owned()).or_default() += 1;
             labels.insert(other.to_owned());
             Status::Todo
         }
@@ -111,7 +128,7 @@ fn task(issue: Issue) -> Task {
             2 => Priority::Medium,
             3.. => Priority::Low,
         }),
-        due: issue.due_at.and_then(|at| at.get(..10).map(str::to_owned)),
+        due: issue.due_at.filter(|at| !at.trim().is_empty()),
         labels,
         blocked_by,
         note: note(parts.into_iter().chain(said.iter().map(|said| ("", Some(said.as_str()))))),
@@ -143,7 +160,7 @@ pub struct Exported {
 }
 
 /// The name that a task has from another program, by its labels.
-pub(super) fn name_in(labels: &BTreeSet<String>) -> Option<&str> {
+fn name_in(labels: &BTreeSet<String>) -> Option<&str> {
     labels.iter().find_map(|label| label.strip_prefix(NAME_LABEL))
 }
 
@@ -236,8 +253,24 @@ mod tests {
         let cut = &ISSUES[..ISSUES.len() - 20];
         let error = read(Path::new("issues.jsonl"), cut).unwrap_err().to_string();
         assert_eq!(error, "issues.jsonl, line 4: it ends early; nothing was imported");
+        assert!(read(Path::new("a"), "[\n{}\n]").unwrap_err().to_string().contains("it is one JSON array"));
         let twice = format!("{ISSUES}{ISSUES}");
         assert!(read(Path::new("a"), &twice).unwrap_err().to_string().contains("line 5: it has the issue bd-1 again"));
+    }
+
+    #[test]
+    fn a_later_version_is_read_as_far_as_it_is_understood_and_the_rest_is_told() {
+        let later = r#"{"_type":"memory","key":"a"}
+{"_type":"issue","id":"bd-1","title":"Rank","status":"deferred","estimate":{"days":2}}"#;
+        let (tasks, notes) = read(Path::new("a"), later).unwrap();
+        assert_eq!((tasks.len(), tasks[0].status), (1, Status::Todo));
+        let told = [
+            "lines of the type `memory` that were left out: 1",
+            "tasks whose status `deferred` is unknown here, and became a label: 1",
+        ];
+        assert_eq!(notes, told);
+        let error = read(Path::new("a"), r#"{"id":"bd-1","title":"Rank","priority":"P1"}"#).unwrap_err().to_string();
+        assert!(error.contains("line 1: it is no issue, or one of a later version"), "{error}");
     }
 
     #[test]

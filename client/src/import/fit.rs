@@ -1,74 +1,43 @@
-//! What of an import is there already, and what follows for the rest.
+//! The lines and the fields that an import writes.
 //!
 //! ```text
-//!   known by the label `id:NAME`, else by its title, each line once        ─▶ that task
-//!   not there, and the file is made for the import                          ─▶ a new line at its end
-//!   not there, and the file is the program's own                            ─▶ nothing: it was taken out of it
-//!   a field that nobody has set since the task was made                     ─▶ set as the other program has it
+//!   a task that isn't there, and the file is made for the import     ─▶ a new line at its end
+//!   a task that isn't there, and the file is the program's own       ─▶ nothing: it was taken out of it
+//!   a field that neither a person nor an import has set yet          ─▶ set as the other program has it
 //! ```
 //! So an import that is repeated changes nothing, and one that was cut off is finished by the next.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::Write as _;
 
 use zyflow_machine::command::{BlockOp, BlockRef, TaskField};
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::limits::{
-    BLOCKED_BY_PER_TASK_MAX, LABEL_BYTES_MAX, LABELS_PER_TASK_MAX, NAME_BYTES_MAX, NOTE_BYTES_MAX,
-};
+use zyflow_machine::limits::LABELS_PER_TASK_MAX;
 use zyflow_machine::record::{Status, TaskFields};
+use zyflow_spec::TaskFacts;
 
-use super::beads::name_in;
-use super::{File, NAME_LABEL, Task};
+use super::{File, NAME_LABEL, Task, known, name};
 use crate::coordinator::{Change, sync};
 
 /// Deepest nesting of made lines: editors show no more.
 const DEPTH_MAX: usize = 8;
 
-/// The name that a task keeps as a label.
-fn label_of(task: &Task) -> String {
-    cut(&format!("{NAME_LABEL}{}", task.name), LABEL_BYTES_MAX)
-}
-
-/// The beginning of a text that is too long, in whole characters.
-fn cut(text: &str, bytes: usize) -> String {
-    text[..text.floor_char_boundary(bytes)].to_owned()
+/// The status that a task has when its line is written.
+fn first_status(task: &Task) -> Status {
+    if task.status.is_open() { Status::Todo } else { Status::Done }
 }
 
 /// The line of a task, below `depth` others.
 fn line(task: &Task, depth: usize) -> String {
-    let mark = if matches!(task.status, Status::Done | Status::Cancelled | Status::Archived) { 'x' } else { ' ' };
+    let mark = if first_status(task) == Status::Done { 'x' } else { ' ' };
     let title = if task.title.is_empty() { "(no title)" } else { &task.title };
     format!("{}- [{mark}] {title}\n", "  ".repeat(depth.min(DEPTH_MAX)))
 }
 
 /// What its line says a task is about, without a number and marks.
-fn title_of(task: &Task) -> String {
+pub(super) fn title_of(task: &Task) -> String {
     let blocks = zyflow_spec::parse(&line(task, 0)).blocks;
     blocks.first().map(|block| block.title().to_owned()).unwrap_or_default()
-}
-
-/// The names that tasks of a change have from another program.
-#[must_use]
-pub fn names(change: &Change) -> BTreeSet<String> {
-    change.tasks().filter_map(|(_, _, fields)| name_in(&fields.labels.value).map(str::to_owned)).collect()
-}
-
-/// For each task of `file` the one that it is in `change`.
-#[must_use]
-pub fn known(file: &File, change: &Change) -> Vec<Option<RecordId>> {
-    let mut by_name: BTreeMap<&str, RecordId> = BTreeMap::new();
-    let mut by_title: BTreeMap<&str, VecDeque<RecordId>> = BTreeMap::new();
-    for (part, _, fields) in change.tasks() {
-        match name_in(&fields.labels.value) {
-            Some(name) => drop(by_name.insert(name, part.row.id)),
-            None => by_title.entry(part.block.title()).or_default().push_back(part.row.id),
-        }
-    }
-    let name = |task: &Task| by_name.get(&label_of(task)[NAME_LABEL.len()..]).copied();
-    let named: Vec<Option<RecordId>> = file.tasks.iter().map(name).collect();
-    let mut titled = |task: &Task| by_title.get_mut(title_of(task).as_str())?.pop_front();
-    file.tasks.iter().zip(named).map(|(task, named)| named.or_else(|| titled(task))).collect()
 }
 
 /// The text of a file with the tasks that aren't in it yet; `None` = none is missing. A file that is new has a title and headings.
@@ -116,6 +85,21 @@ pub fn with_missing(file: &File, known: &[Option<RecordId>], text: Option<&str>,
     Some(out)
 }
 
+/// The steps of status that the tasks of a file would take, from and to. `change` is the file as it is, and `adds` says whether missing tasks come.
+#[must_use]
+pub fn steps(file: &File, known: &[Option<RecordId>], change: Option<&Change>, adds: bool) -> Vec<(Status, Status)> {
+    let there: BTreeMap<RecordId, &TaskFields> =
+        change.into_iter().flat_map(Change::tasks).map(|(part, _, fields)| (part.row.id, fields)).collect();
+    let step = |(task, id): (&Task, &Option<RecordId>)| {
+        let from = match id {
+            Some(id) => there.get(id).filter(|has| is_status_due(task, *id, has))?.status.value,
+            None => adds.then(|| first_status(task))?,
+        };
+        Some((from, task.status))
+    };
+    file.tasks.iter().zip(known).filter_map(step).collect()
+}
+
 /// The operations that set what nobody has set since a task was made, one list for each task that gets any. `ids` are all tasks of the import by their
 /// names.
 #[must_use]
@@ -123,34 +107,56 @@ pub fn fields(
     file: &File,
     known: &[Option<RecordId>],
     change: &Change,
-    ids: &BTreeMap<String, RecordId>,
+    ids: &BTreeMap<String, BlockRef>,
 ) -> Vec<Vec<BlockOp>> {
-    let there: BTreeMap<RecordId, &TaskFields> =
-        change.tasks().map(|(part, _, fields)| (part.row.id, fields)).collect();
+    let there: BTreeMap<RecordId, (&TaskFacts, &TaskFields)> =
+        change.tasks().map(|(part, facts, fields)| (part.row.id, (facts, fields))).collect();
     let of = |(task, id): (&Task, &Option<RecordId>)| {
         let id = (*id)?;
-        let ops = of_task(task, !file.is_mirrored, id, there.get(&id)?, change, ids);
+        let (facts, has) = there.get(&id)?;
+        let ops = of_task(task, id, has, labels(task, !file.is_mirrored, id, facts, has), change, ids);
         (!ops.is_empty()).then_some(ops)
     };
     file.tasks.iter().zip(known).filter_map(of).collect()
 }
 
+/// Whether a task is to get the status that the other program has.
+fn is_status_due(task: &Task, id: RecordId, has: &TaskFields) -> bool {
+    task.status != has.status.value && task.status != Status::Todo && has.status.at <= id.0.revision()
+}
+
+/// All labels that a task is to have. Its name takes the place of one that is out of date.
+fn labels(task: &Task, is_named: bool, id: RecordId, facts: &TaskFacts, has: &TaskFields) -> BTreeSet<String> {
+    let mut labels = has.labels.value.clone();
+    let label = is_named.then(|| format!("{NAME_LABEL}{}", name::kept(&task.name)));
+    let label = label.filter(|label| !labels.contains(label));
+    if label.is_some() {
+        for name in known::names(facts, has) {
+            labels.remove(&format!("{NAME_LABEL}{name}"));
+        }
+    }
+    let own = task.labels.iter().filter(|_| has.labels.at <= id.0.revision()).cloned();
+    for label in label.into_iter().chain(own) {
+        if labels.len() < LABELS_PER_TASK_MAX {
+            labels.insert(label);
+        }
+    }
+    labels
+}
+
 fn of_task(
     task: &Task,
-    is_named: bool,
     id: RecordId,
     has: &TaskFields,
+    labels: BTreeSet<String>,
     change: &Change,
-    ids: &BTreeMap<String, RecordId>,
+    ids: &BTreeMap<String, BlockRef>,
 ) -> Vec<BlockOp> {
     let made = id.0.revision();
     let is_unset = |at: Revision| at <= made;
     let mut set = Vec::new();
-    if let Some(name) = &task.assignee
-        && has.assignee.value.is_none()
-        && is_unset(has.assignee.at)
-    {
-        set.push(TaskField::Assignee(Some(cut(name, NAME_BYTES_MAX))));
+    if task.assignee.is_some() && has.assignee.value.is_none() && is_unset(has.assignee.at) {
+        set.push(TaskField::Assignee(task.assignee.clone()));
     }
     if task.priority.is_some() && has.priority.value.is_none() && is_unset(has.priority.at) {
         set.push(TaskField::Priority(task.priority));
@@ -159,14 +165,7 @@ fn of_task(
         set.push(TaskField::Due(task.due.clone()));
     }
     if !task.note.is_empty() && has.note.value.is_empty() && is_unset(has.note.at) {
-        set.push(TaskField::Note(cut(&task.note, NOTE_BYTES_MAX)));
-    }
-    let mut labels = has.labels.value.clone();
-    labels.extend(is_named.then(|| label_of(task)));
-    if is_unset(has.labels.at) {
-        let room = LABELS_PER_TASK_MAX.saturating_sub(labels.len());
-        let new = task.labels.iter().map(|label| cut(super::one_line(label).as_str(), LABEL_BYTES_MAX));
-        labels.extend(new.filter(|label| !label.is_empty()).take(room).collect::<Vec<_>>());
+        set.push(TaskField::Note(task.note.clone()));
     }
     if labels != has.labels.value {
         set.push(TaskField::Labels(labels));
@@ -176,12 +175,11 @@ fn of_task(
     if !set.is_empty() {
         ops.push(BlockOp::SetFields { block, fields: set });
     }
-    if task.status != has.status.value && task.status != Status::Todo && is_unset(has.status.at) {
+    if is_status_due(task, id, has) && change.policy.allows(has.status.value, task.status) {
         let only_set = || vec![BlockOp::SetFields { block, fields: vec![TaskField::Status(task.status)] }];
         ops.extend(sync::written_status(change, id, task.status).unwrap_or_else(only_set));
     }
-    let on = task.blocked_by.iter().filter_map(|name| ids.get(name)).filter(|on| **on != id);
-    let on: BTreeSet<BlockRef> = on.map(|on| BlockRef::Known(*on)).take(BLOCKED_BY_PER_TASK_MAX).collect();
+    let on: BTreeSet<BlockRef> = task.blocked_by.iter().filter_map(|name| ids.get(name).copied()).collect();
     if !on.is_empty() && has.blocked_by.value.is_empty() && is_unset(has.blocked_by.at) {
         ops.push(BlockOp::SetBlockers { block, on });
     }
@@ -194,6 +192,10 @@ mod tests {
 
     use super::*;
     use crate::coordinator::testing::change;
+
+    fn known(file: &File, change: &Change) -> Vec<Option<RecordId>> {
+        known::known(file, &known::lines(change))
+    }
 
     fn task(name: &str, title: &str) -> Task {
         Task { name: name.to_owned(), title: title.to_owned(), ..Task::default() }

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use zyflow_machine::record::{Priority, Status};
 
-use super::{ImportError, Task, note, one_line};
+use super::{ImportError, Task, check, note, one_line, unknown_words};
 
 /// Names that a column may have in the first line, in small letters.
 const COLUMNS: [(&str, &[&str]); 9] = [
@@ -24,8 +24,13 @@ const COLUMNS: [(&str, &[&str]); 9] = [
 pub(super) fn read(path: &Path, text: &str) -> Result<(Vec<Task>, Vec<String>), ImportError> {
     let first = text.lines().next().unwrap_or_default();
     let count = |separator: &u8| first.bytes().filter(|byte| byte == separator).count();
-    let separator = [b',', b'\t', b';'].into_iter().max_by_key(count).unwrap_or(b',');
-    let mut reader = csv::ReaderBuilder::new().delimiter(separator).from_reader(text.as_bytes());
+    // Of equally frequent ones the last counts: a table with one column is CSV.
+    let separator = [b';', b'\t', b','].into_iter().max_by_key(count).unwrap_or(b',');
+    if let Some(line) = open_quote(text, separator) {
+        let reason = "a quote is opened there and never closed, so the file was cut off: export it again";
+        return Err(ImportError::content(path, format!("line {line}"), reason));
+    }
+    let mut reader = csv::ReaderBuilder::new().delimiter(separator).flexible(true).from_reader(text.as_bytes());
     let failed = |error: csv::Error| {
         let place = error.position().map_or_else(|| "at the end".to_owned(), |place| format!("line {}", place.line()));
         ImportError::content(path, place, error.to_string())
@@ -40,15 +45,26 @@ pub(super) fn read(path: &Path, text: &str) -> Result<(Vec<Task>, Vec<String>), 
         return Err(ImportError::content(path, "line 1", reason));
     }
     let (mut tasks, mut notes, mut seen) = (Vec::new(), Vec::new(), BTreeSet::new());
+    let mut unknown = Unknown::default();
     for record in reader.records() {
         let record = record.map_err(failed)?;
         let line = record.position().map_or(0, csv::Position::line);
+        if record.len() == 1 && record[0].trim().is_empty() {
+            continue;
+        }
+        if record.len() != names.len() {
+            let (values, columns) = (record.len(), names.len());
+            let reason = format!("it has values for {values} of {columns} columns: export the table again");
+            return Err(ImportError::content(path, format!("line {line}"), reason));
+        }
         let of = |column: &str| places.get(column).and_then(|at| record.get(*at)).unwrap_or_default().trim();
         if of("title").is_empty() {
             notes.push(format!("line {line} was left out, as it has no title"));
             continue;
         }
-        let mut task = task(&of);
+        let place = format!("line {line}");
+        let mut task = check::task(task(&of, &mut unknown), &place, &mut notes)
+            .map_err(|reason| ImportError::content(path, &place, reason))?;
         let name = task.name.clone();
         let is_draft = name.starts_with(DRAFT);
         for again in 2.. {
@@ -56,20 +72,45 @@ pub(super) fn read(path: &Path, text: &str) -> Result<(Vec<Task>, Vec<String>), 
                 break;
             }
             if !is_draft {
-                return Err(ImportError::content(path, format!("line {line}"), format!("it has {name} again")));
+                return Err(ImportError::content(path, place, format!("it has {name} again")));
             }
             task.name = format!("{name} {again}");
         }
         tasks.push(task);
     }
+    notes.extend(unknown_words("status", unknown.statuses).chain(unknown_words("priority", unknown.priorities)));
     Ok((tasks, notes))
+}
+
+/// The line of a quoted value that the text ends in. The reader of CSV would take the end of the text for the end of the value.
+fn open_quote(text: &str, separator: u8) -> Option<usize> {
+    // A quote opens a value only at its start. Right behind a closing quote it opens the value again, and both stand for one.
+    let (mut opened, mut may_open, mut line) = (None, true, 1);
+    for byte in text.bytes() {
+        match (opened, byte) {
+            (Some(_), b'"') => (opened, may_open) = (None, true),
+            (Some(_), _) => {}
+            (None, b'"') if may_open => opened = Some(line),
+            (None, _) => may_open = [separator, b'\n', b'\r'].contains(&byte),
+        }
+        line += usize::from(byte == b'\n');
+    }
+    opened
+}
+
+/// Words that mean nothing here, with how many tasks have each. A GitHub project can name its own.
+#[derive(Default)]
+struct Unknown {
+    statuses: BTreeMap<String, usize>,
+    priorities: BTreeMap<String, usize>,
 }
 
 /// What the name of a draft begins with: it has no number.
 const DRAFT: &str = "gh-draft ";
 
-fn task<'r>(of: &dyn Fn(&str) -> &'r str) -> Task {
-    let number = of("number").trim_start_matches('#');
+fn task<'r>(of: &dyn Fn(&str) -> &'r str, unknown: &mut Unknown) -> Task {
+    // A spreadsheet may have made 12.0 of 12.
+    let number = of("number").trim_start_matches('#').trim_end_matches(".0");
     // A project has issues of several repositories, and drafts.
     let from_url = || {
         let mut parts = of("url").rsplit('/');
@@ -91,6 +132,7 @@ fn task<'r>(of: &dyn Fn(&str) -> &'r str) -> Task {
         "in review" | "review" => Status::Review,
         "blocked" => Status::Blocked,
         other => {
+            *unknown.statuses.entry(other.to_owned()).or_default() += 1;
             labels.insert(other.to_owned());
             Status::Todo
         }
@@ -102,16 +144,20 @@ fn task<'r>(of: &dyn Fn(&str) -> &'r str) -> Task {
         "urgent" | "critical" | "high" | "p0" | "p1" => Some(Priority::High),
         "medium" | "normal" | "p2" => Some(Priority::Medium),
         "low" | "p3" | "p4" => Some(Priority::Low),
-        _ => None,
+        "" => None,
+        other => {
+            *unknown.priorities.entry(other.to_owned()).or_default() += 1;
+            labels.insert(other.to_owned());
+            None
+        }
     };
-    let due = of("due").get(..10).and_then(|date| date.parse::<jiff::civil::Date>().ok());
     Task {
         name,
         title: one_line(of("title")),
         status,
         assignee,
         priority,
-        due: due.map(|date| date.to_string()),
+        due: Some(of("due").to_owned()).filter(|due| !due.is_empty()),
         labels,
         note: note([("", Some(of("body"))), ("Also assigned to", Some(others.as_str())), ("", Some(of("url")))]),
         ..Task::default()
@@ -140,7 +186,17 @@ mod tests {
         );
         assert_eq!((tasks[0].status, tasks[1].status), (Status::InProgress, Status::Todo));
         assert!(tasks[1].labels.contains("ice box"));
-        assert_eq!(notes, ["line 6 was left out, as it has no title"]);
+        let told = [
+            "line 6 was left out, as it has no title",
+            "tasks whose status `ice box` is unknown here, and became a label: 1",
+        ];
+        assert_eq!(notes, told);
+    }
+
+    #[test]
+    fn a_table_is_the_same_after_a_spreadsheet_has_saved_it() {
+        let tasks = |text: &str| read(Path::new("a.csv"), text).unwrap();
+        assert_eq!(tasks("Number,Title\n10.0,Rank\n  \n"), tasks("Number,Title\n10,Rank\n"));
     }
 
     #[test]
@@ -149,5 +205,18 @@ mod tests {
         assert_eq!(said("a,b\n1,2\n"), "a.csv, line 1: there is no column `Title` among a, b; nothing was imported");
         assert!(said("Title,State\nRank\n").starts_with("a.csv, line 2: "));
         assert!(said("Title,Number\nA,1\nB,1\n").contains("line 3: it has gh-1 again"));
+        assert!(said("Title,Due\nA,01/02/2026\n").contains("line 2: the due date \"01/02/2026\" is no day"));
+        assert!(said("Title,Labels\nA,b\u{7}\n").contains("line 2: the label \"b\\u{7}\" has a control character"));
+    }
+
+    #[test]
+    fn a_table_that_is_cut_within_quotes_is_refused() {
+        let start = "Title,Body\nA 5\" disk,\"\"\nB,\"";
+        for rest in ["", "one", "one, \"\"two\"\"", "one\n", "one\nC,two\n"] {
+            let error = read(Path::new("a.csv"), &format!("{start}{rest}")).unwrap_err().to_string();
+            assert!(error.contains("a quote is opened there and never closed"), "{rest}: {error}");
+            assert_eq!(read(Path::new("a.csv"), &format!("{start}{rest}\"")).unwrap().0.len(), 2, "{rest}");
+        }
+        assert_eq!(read(Path::new("a.csv"), "Title\nRank; sort\n").unwrap().0[0].title, "Rank; sort");
     }
 }
