@@ -1,5 +1,7 @@
 //! A backup of a cluster under load, and a new cluster of it: real processes, checkouts and watchers included.
 
+#[path = "backup/drills.rs"]
+mod drills;
 #[path = "backup/s3.rs"]
 mod s3;
 
@@ -449,32 +451,5 @@ async fn a_node_without_a_quorum_says_so_also_where_there_is_nothing_new() -> an
     // The first takes with it what was committed until then, if there is any; nothing is afterwards.
     check(&harness.zyflow(&create)?, 5, &["E-NO-QUORUM"]);
     check(&harness.zyflow(&create)?, 5, &["[]", "E-NO-QUORUM", "newer changes may be missing"]);
-    Ok(())
-}
-
-/// Two of three machines burn.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_new_cluster_goes_on_with_what_a_surviving_node_has() -> anyhow::Result<()> {
-    let mut harness = Harness::start(3).await?;
-    let task = first_tasks(harness.cluster.client(), 1).await?[0];
-    let new = NewCluster::make(&harness, &[1])?;
-    let mut node = new.node(1)?;
-    let (config, kept) = (node.config.display().to_string(), harness.folder().join("kept").display().to_string());
-    let recover = ["--yes", "-o", "json", "cluster", "recover", "--config", &config, "--backup", &kept];
-    check(&harness.zyflow(&recover)?, 2, &["has a majority", "nothing was done"]);
-    note(&harness, task, "the last before the fire")?;
-    let here = ["--node", "1", "--consistency", "local", "task", "show", &task.to_string()];
-    until("node 1 has it", || harness.zyflow(&here).is_ok_and(|said| said.out.contains("before the fire"))).await?;
-    for lost in [2, 3] {
-        harness.cluster.kill(lost).await?;
-    }
-    // The node notices after a moment that it is alone.
-    let recovered = || harness.zyflow(&recover).is_ok_and(|said| said.code == 0);
-    until("a new cluster's data", recovered).await?;
-    node.start().await?;
-    node.serves().await?;
-    check(&node.zyflow(&["task", "show", &task.to_string()])?, 0, &["the last before the fire"]);
-    check(&node.zyflow(&["task", "set", &task.to_string(), "--note", "it goes on"])?, 0, &[]);
-    check(&zyflow(None, &["backup", "verify", &kept])?, 0, &["base"]);
     Ok(())
 }

@@ -1,8 +1,10 @@
-//! What people write is in clear in their checkouts alone: not in a data folder, a log, a backup or on the wire, also right after a save and after
-//! a kill.
+//! What people write is in clear in their checkouts alone: not in a data folder, a log, a backup, a debug bundle or on the wire, also right after a
+//! save and after a kill.
 
 use std::num::NonZeroU32;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
@@ -10,7 +12,8 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use rustix::io::Errno;
 use rustix::net::{AddressFamily, Protocol, RecvFlags, SocketFlags, SocketType, recv, socket_with, sockopt};
-use zyflow_tests::{Harness, check, text, until};
+use serde_json::json;
+use zyflow_tests::{Harness, Said, binary, check, said, text, until};
 
 const NODES: [u64; 3] = [1, 2, 3];
 
@@ -147,24 +150,8 @@ async fn a_thousand_words_are_in_clear_in_checkouts_alone() -> anyhow::Result<()
     let backup = harness.folder().join("backup");
     check(&harness.zyflow(&["backup", "create", backup.to_str().context("a path")?])?, 0, &[]);
 
-    // Somebody looks for a fault, while the status quotes a line that isn't understood.
-    std::fs::write(&one, format!("{}- [{}] 9.9 text\n", text(&one), words.some(1)[0]))?;
-    let is_quoted = |text: &str| text.contains("isn't known as a mark");
-    until("the line is quoted", || {
-        let said = harness.zyflow(&["checkout", "status"]);
-        said.is_ok_and(|said| is_quoted(&said.out) && said.out.contains(&prefix))
-    })
-    .await?;
-    let bundle = harness.folder().join("bundle.txt");
-    let bundled = ["debug", "bundle", bundle.to_str().context("a path")?];
-    check(&harness.zyflow(&bundled)?, 0, &["Read it before you send it"]);
-    check(&harness.zyflow(&bundled)?, 1, &["E-FILE"]);
-    let bundle = text(&bundle);
-    ensure!(bundle.contains("== zyflow status") && is_quoted(&bundle), "{bundle}");
-    ensure!(!bundle.contains(&prefix), "a word stands in the bundle: {bundle}");
-
     // A save, and nothing after it: what lies there is what a thief finds.
-    std::fs::write(&one, format!("{}{}", text(&one), lines(words.some(198))))?;
+    std::fs::write(&one, format!("{}{}", text(&one), lines(words.some(199))))?;
     until("the last save is taken", || text(&two).contains(&format!("{prefix}{}", words.made - 1))).await?;
     for node in NODES {
         harness.cluster.kill(node).await?;
@@ -182,4 +169,69 @@ async fn a_thousand_words_are_in_clear_in_checkouts_alone() -> anyhow::Result<()
         ensure!(frames > 1000 && !seen, "{frames} frames, in clear: {seen}");
     }
     Ok(())
+}
+
+/// Puts a `journalctl` into a folder that has these lines of a service. Like the real one it gives each the priority `info`.
+fn journal(folder: &Path, lines: &[String]) -> anyhow::Result<()> {
+    let record =
+        |line| format!("{}\n", json!({ "MESSAGE": line, "PRIORITY": "6", "__REALTIME_TIMESTAMP": "86400000000" }));
+    std::fs::write(folder.join("journalctl.json"), lines.iter().map(record).collect::<Vec<_>>().concat())?;
+    let program = folder.join("journalctl");
+    std::fs::write(&program, "#!/bin/sh\ncase \"$*\" in *'-p warning'*) ;; *) cat \"$0.json\" ;; esac\n")?;
+    Ok(std::fs::set_permissions(program, std::fs::Permissions::from_mode(0o700))?)
+}
+
+/// Runs `zyflow debug bundle` in the harness's folder, with the journal that lies there.
+fn bundle(harness: &Harness, args: &[&str]) -> anyhow::Result<Said> {
+    let mut command = Command::new(binary("zyflow")?);
+    command.arg("--profile").arg(harness.cluster.layout().profile()).args(["debug", "bundle"]).args(args);
+    command.env("PATH", format!("{}:{}", harness.folder().display(), std::env::var("PATH")?));
+    said(&command.env("XDG_STATE_HOME", harness.folder()).current_dir(harness.folder()).output()?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_debug_bundle_has_warnings_configuration_and_metrics_and_no_word_or_secret() -> anyhow::Result<()> {
+    let word = Words::new().prefix;
+    let mut harness = Harness::start(1).await?;
+    let token = || harness.json(&["auth", "token", "for a bundle"]);
+    until("a cluster with rights", || token().is_ok()).await?;
+    let token = token()?["token"].as_str().context("a token")?.to_owned();
+    harness.configure(|config| config.replace("[http]\n", "[http]\nrequire_token = true\n")).await?;
+    std::fs::write(harness.folder().join("token"), format!("{token}\n"))?;
+
+    let file = harness.file(1, "tasks.md");
+    std::fs::write(&file, format!("{}- [{word}] 9.9 text\n", text(&file)))?;
+    let is_quoted = || harness.zyflow(&["checkout", "status"]).is_ok_and(|said| said.out.contains(&word));
+    until("the status quotes a line", is_quoted).await?;
+    let lines = [
+        json!({ "level": "INFO", "message": "all is well" }).to_string(),
+        json!({ "level": "WARN", "message": "as JSON", "reason": format!("line 3 is `a `{word}` b`"), "zone": 7 })
+            .to_string(),
+        format!("2026-01-01T00:00:00Z ERROR zyflow_node: as text reason=\"a \\\" {word}\""),
+        "thread 'main' panicked at plan.rs:1:1:".to_owned(),
+        format!("- [ ] {word}"),
+        format!("zyflowd: its last word is `{word}"),
+    ];
+    journal(harness.folder(), &lines)?;
+    let secrets = format!(
+        "# {word}\n[cache]\nredis = 'redis://:{word}@a:1'\nredis_keep = '7m'\n[notify]\nwebhook = 'https://a/{word}'\n\
+         [vault]\ntoken = '{word}'\ntoken_file = '{word}'\n"
+    );
+    std::fs::write(harness.folder().join("node.toml"), text(&harness.cluster.layout().config(1)) + &secrets)?;
+    std::fs::write(harness.folder().join("broken.toml"), format!("[vault]\ntoken = {word}\n"))?;
+
+    let all = ["all.txt", "--config", "node.toml", "--config", "broken.toml", "--token-file", "token"];
+    check(&bundle(&harness, &all)?, 0, &["Read it before you send it"]);
+    check(&bundle(&harness, &all)?, 1, &["E-FILE"]);
+    let all = text(&harness.folder().join("all.txt"));
+    ensure!(!all.contains(&word) && !all.contains(&token) && !all.contains("all is well"), "too much is in it: {all}");
+    let commands = ["== zyflow status", "no task, since [...]"];
+    let node = ["redis_keep = \"7m\"", "webhook = \"(left out)\"", "node-1.pem", "line 2 isn't", "\nzyflow_"];
+    let warnings = ["1970-01-02T00:00:00Z {", "as JSON", "\"zone\":7", "as text", "plan.rs:1:1", "its last word"];
+    for wanted in [&commands[..], &node, &warnings].concat() {
+        ensure!(all.contains(wanted), "`{wanted}` isn't in it: {all}");
+    }
+    check(&bundle(&harness, &["less.txt", "--config", "node.toml"])?, 0, &[]);
+    ensure!(text(&harness.folder().join("less.txt")).contains("give one with --token-file"));
+    Ok(harness.cluster.stop().await?)
 }

@@ -2,6 +2,8 @@
 //!
 //! Results are one JSON object on standard output; nothing is asked.
 
+mod salvage;
+
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
@@ -46,6 +48,20 @@ pub enum BackupCommand {
         #[arg(long, value_name = "DIR", default_value_os_t = std::env::temp_dir())]
         working: PathBuf,
     },
+    /// Makes a backup from the data folder of a stopped node whose cluster is lost, with all that its log holds. The folder is only read.
+    Salvage {
+        /// Empty folder for the backup [default: only say what the node has].
+        folder: Option<PathBuf>,
+        /// Configuration of that node.
+        #[arg(long, value_name = "FILE")]
+        config: PathBuf,
+        /// Leave out the entries that the node doesn't know to be committed.
+        #[arg(long)]
+        committed_only: bool,
+        /// Folder for temporary files, which are encrypted: a copy of the data folder.
+        #[arg(long, value_name = "DIR", default_value_os_t = std::env::temp_dir())]
+        working: PathBuf,
+    },
 }
 
 /// A revision, or a time.
@@ -70,7 +86,20 @@ pub fn run(command: &BackupCommand) -> Result<String, String> {
             let config = Config::load(config).map_err(|error| error.to_string())?;
             restored(folder, &config, *to, working)
         }
+        BackupCommand::Salvage { folder, config, committed_only, working } => {
+            let config = Config::load(config).map_err(|error| error.to_string())?;
+            runtime()?.block_on(salvage::run(&config, folder.as_deref(), !committed_only, working))
+        }
     }
+}
+
+fn runtime() -> Result<tokio::runtime::Runtime, String> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| format!("a runtime can't be made: {error}"))
+}
+
+fn lineage_of(config: &Config) -> Result<Lineage, String> {
+    config.node.lineage.parse().map_err(|_| "node.lineage is not a UUID".to_owned())
 }
 
 /// A folder that is gone afterwards.
@@ -98,10 +127,8 @@ fn verify(folder: &Path, key: &Path, working: &Path) -> Result<String, String> {
 }
 
 fn restored(folder: &Path, config: &Config, to: Option<Moment>, working: &Path) -> Result<String, String> {
-    let lineage: Lineage = config.node.lineage.parse().map_err(|_| "node.lineage is not a UUID".to_owned())?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| format!("a runtime can't be made: {error}"))?;
-    let ring = runtime.block_on(keys::load(config)).map_err(|error| error_chain(&error))?;
+    let lineage = lineage_of(config)?;
+    let ring = runtime()?.block_on(keys::load(config)).map_err(|error| error_chain(&error))?;
     let working = working_folder(working)?;
     let archive = Archive::open(folder).map_err(|error| told(&error))?;
     let plan = RestorePlan {

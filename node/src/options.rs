@@ -24,7 +24,7 @@ pub enum Command {
     Run(Options),
     /// Checks the configuration, and that the files it names can be read.
     Check(Options),
-    /// Verifies or restores a backup; no node has to run.
+    /// Verifies or restores a backup, or makes one from a stopped node; no node has to run.
     #[command(subcommand)]
     Backup(backup::BackupCommand),
 }

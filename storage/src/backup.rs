@@ -24,6 +24,7 @@ mod error;
 mod object;
 mod replay;
 mod restore;
+mod survivor;
 
 use std::io::Write;
 
@@ -35,6 +36,7 @@ pub use archive::{Archive, Object};
 pub use error::BackupError;
 pub use replay::{Moment, Verified};
 pub use restore::{REVISIONS_AHEAD, RestorePlan, Restored, restore};
+pub use survivor::{Holdings, Survivor, SurvivorError, SurvivorPlan};
 
 use crate::tables::{BackupSource, Tables};
 

@@ -60,3 +60,32 @@ async fn a_text_that_was_given_up_is_not_sent_where_it_cannot_be_replaced() -> a
     assert_eq!(harness.json(&["task", "search", "quokka"])?["items"], serde_json::json!([]));
     Ok(harness.cluster.stop().await?)
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_step_back_says_how_to_get_the_settings_back_that_it_gives_up() -> anyhow::Result<()> {
+    let harness = start(1).await?;
+    let folder = harness.folder().join("mine");
+    std::fs::create_dir(&folder)?;
+    let path = folder.to_string_lossy();
+    let settings = || -> anyhow::Result<_> {
+        let all = harness.json(&["checkout", "list"])?;
+        let mine = all.as_array().and_then(|all| all.iter().find(|one| one["path"] == *path)).context("it is bound")?;
+        Ok((mine["write"].clone(), mine["dialect"].clone()))
+    };
+    harness.json(&["checkout", "add", &path, "--project", "demo", "--write", "always", "--dialect", "kiro"])?;
+    let before = settings()?;
+    assert_eq!(before, ("always".into(), "kiro".into()));
+    for mode in ["mirror", "observe"] {
+        let step = harness.zyflow(&["--yes", "checkout", "mode", &path, mode])?;
+        let way_back = step.out.split('`').nth(1).with_context(|| format!("no way back is told: {step:?}"))?;
+        let words: Vec<&str> = way_back.split(' ').skip(1).map(|word| word.trim_matches('\'')).collect();
+        until("the way back", || harness.json(&words).is_ok()).await?;
+        assert_eq!(settings()?, before, "after {way_back}");
+    }
+    check(&harness.zyflow(&["checkout", "mode", &path, "mirror", "--write", "always"])?, 2, &["mode both"]);
+    harness.json(&["checkout", "mode", &path, "both"])?;
+    assert_eq!(settings()?, before);
+    harness.json(&["checkout", "mode", &path, "both", "--write", "clean"])?;
+    assert_eq!(settings()?.0, "clean");
+    Ok(harness.cluster.stop().await?)
+}

@@ -218,7 +218,7 @@ async fn folder(place: &Place) -> Result<(PathBuf, Option<TempDir>), Failure> {
 }
 
 /// Runs `zyflowd backup`; what it prints is what is reported.
-async fn zyflowd(what: &str, args: Vec<OsString>) -> Result<Report, Failure> {
+pub(super) async fn zyflowd(what: &str, args: Vec<OsString>) -> Result<Report, Failure> {
     let program = find_zyflowd()?;
     let ran =
         tokio::process::Command::new(&program).args(["backup", what]).args(args).kill_on_drop(true).output().await;

@@ -2,9 +2,10 @@
 //!
 //! ```text
 //!   observe ◀──────────▶ mirror ◀──────────▶ both
-//!   not bound            --write off         --write clean
+//!   not bound            --write off         --write clean or always
 //! ```
-//! Between mirror and both a checkout keeps what it has agreed on with the cluster, so what happened meanwhile is merged as usual.
+//! Between mirror and both a checkout keeps what it has agreed on with the cluster, so what happened meanwhile is merged as usual. A checkout has
+//! one setting for writing, and an observed folder has none, so a step back that gives up a setting says which command brings it back.
 
 use std::path::PathBuf;
 
@@ -33,6 +34,9 @@ pub(in crate::cli) struct ModeArgs {
     /// Which text to use for files of an observed folder that differ from the cluster's.
     #[arg(long, value_enum)]
     take: Option<TakeArg>,
+    /// In mode both, when the edits of others may be written into files: clean or always [default: clean].
+    #[arg(long, value_enum)]
+    write: Option<WriteArg>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, ValueEnum)]
@@ -60,6 +64,8 @@ struct Standing {
     mode: Mode,
     project: String,
     keeper: Option<Keeper>,
+    policy: v1::WritePolicy,
+    dialect: Option<String>,
     files: Vec<Value>,
     /// Why the next step isn't safe.
     obstacle: Option<String>,
@@ -68,10 +74,21 @@ struct Standing {
 }
 
 pub(super) async fn run(context: &Context, client: &Client, args: ModeArgs) -> Result<Report, Failure> {
+    let policy = match (args.mode, args.write) {
+        (Some(Mode::Both), Some(WriteArg::Always)) => v1::WritePolicy::Always,
+        (Some(Mode::Both), None | Some(WriteArg::Clean)) => v1::WritePolicy::Clean,
+        (_, None) => v1::WritePolicy::Off,
+        (_, Some(_)) => {
+            let message =
+                "--write goes with the mode both, and is clean or always: to write nothing, choose the mode mirror";
+            return Err(Failure::new(Code::Usage, message));
+        }
+    };
     let path = absolute(&args.path).await?;
     let now = standing(context, client, &path, &args).await?;
     let to = args.mode.unwrap_or(now.mode);
-    if to == now.mode || (to > now.mode && now.obstacle.is_some()) {
+    let stays = to == now.mode && (args.write.is_none() || policy == now.policy);
+    if stays || (to > now.mode && now.obstacle.is_some()) {
         return Ok(report(context, now));
     }
     if to == Mode::Mirror && matches!(args.take, Some(TakeArg::Cluster)) {
@@ -83,6 +100,7 @@ pub(super) async fn run(context: &Context, client: &Client, args: ModeArgs) -> R
     if now.replaced > 0 {
         context.confirm(&format!("Texts that this step replaces by others: {}. Go on?", now.replaced))?;
     }
+    let way_back = way_back(&path, &now, to);
     if to == Mode::Observe {
         context.confirm(&format!("Stop syncing {path}? Its files stay."))?;
     }
@@ -95,7 +113,7 @@ pub(super) async fn run(context: &Context, client: &Client, args: ModeArgs) -> R
     let mut failure = None;
     match (&now.keeper, to) {
         (None, _) => {
-            let write = (to == Mode::Mirror).then_some(WriteArg::Off);
+            let write = (to == Mode::Mirror).then_some(WriteArg::Off).or(args.write);
             let args = AddArgs {
                 path: args.path,
                 project: now.project,
@@ -111,19 +129,41 @@ pub(super) async fn run(context: &Context, client: &Client, args: ModeArgs) -> R
             keeper.ask(context, client, |mut admin| async move { admin.checkout_remove(request).await }).await?;
         }
         (Some(keeper), Mode::Mirror | Mode::Both) => {
-            let policy = Some(if to == Mode::Mirror { v1::WritePolicy::Off } else { v1::WritePolicy::Clean }.into());
             let request = v1::CheckoutAddRequest {
                 path: path.clone(),
                 project: now.project,
-                policy,
+                policy: Some(policy.into()),
                 only_policy: true,
                 ..Default::default()
             };
             bind(context, client, keeper, &request).await?;
         }
     }
-    let item = json!({ "path": path, "was": now.mode.name(), "mode": to.name(), "undo_point": before });
+    let mut item = json!({ "path": path, "was": now.mode.name(), "mode": to.name(), "undo_point": before });
+    if let Some(way_back) = way_back {
+        context.note(&mut item, &way_back);
+    }
     Ok(Report { output: Output::One { item, revision: None }, failure })
+}
+
+/// How to get the settings back that a step gives up, where naming the old mode again isn't enough.
+fn way_back(path: &str, now: &Standing, to: Mode) -> Option<String> {
+    let is_always = now.policy == v1::WritePolicy::Always;
+    let project = &now.project;
+    let command = match (to, &now.dialect) {
+        (Mode::Observe, Some(dialect)) => {
+            let write = match now.mode {
+                Mode::Both if is_always => "always",
+                Mode::Both => "clean",
+                Mode::Observe | Mode::Mirror => "off",
+            };
+            format!("add {path} --project {project} --write {write} --dialect '{dialect}'")
+        }
+        (Mode::Observe, None) if is_always => format!("mode {path} both --project {project} --write always"),
+        (Mode::Mirror, _) if is_always => format!("mode {path} both --write always"),
+        (Mode::Observe | Mode::Mirror | Mode::Both, _) => return None,
+    };
+    Some(format!("this step gives up a setting of the checkout. To go back with it, run `zyflow checkout {command}`"))
 }
 
 async fn standing(context: &Context, client: &Client, path: &str, args: &ModeArgs) -> Result<Standing, Failure> {
@@ -166,11 +206,13 @@ async fn standing(context: &Context, client: &Client, path: &str, args: &ModeArg
             "files differ from the cluster's ({waiting}). Say which text to use, with --take merge, local or cluster"
         )
     });
-    Ok(Standing { mode: Mode::Observe, project, keeper: None, files, obstacle, replaced })
+    let policy = v1::WritePolicy::Unspecified;
+    Ok(Standing { mode: Mode::Observe, project, keeper: None, policy, dialect: None, files, obstacle, replaced })
 }
 
 fn of_checkout(keeper: Keeper, checkout: v1::Checkout, files: &[v1::CheckoutFile]) -> Standing {
-    let mode = if checkout.policy() == v1::WritePolicy::Off { Mode::Mirror } else { Mode::Both };
+    let policy = checkout.policy();
+    let mode = if policy == v1::WritePolicy::Off { Mode::Mirror } else { Mode::Both };
     let held =
         files.iter().filter(|file| matches!(file.state(), v1::FileState::Conflict | v1::FileState::Paused)).count();
     let held = (held > 0).then(|| format!("files wait for a decision ({held}); the list says for which"));
@@ -183,7 +225,8 @@ fn of_checkout(keeper: Keeper, checkout: v1::Checkout, files: &[v1::CheckoutFile
     };
     let files = files.iter().map(|file| json!({ "path": file.path, "what": what(file) })).collect();
     let obstacle = checkout.paused.or(checkout.offline).or(held).filter(|_| mode == Mode::Mirror);
-    Standing { mode, project: checkout.project, keeper: Some(keeper), files, obstacle, replaced: 0 }
+    let (project, dialect) = (checkout.project, checkout.convention);
+    Standing { mode, project, keeper: Some(keeper), policy, dialect, files, obstacle, replaced: 0 }
 }
 
 fn report(context: &Context, now: Standing) -> Report {
