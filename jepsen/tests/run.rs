@@ -102,8 +102,16 @@ async fn an_interrupted_run_leaves_nothing_behind() -> anyhow::Result<()> {
 #[tokio::test]
 async fn without_tools_it_says_what_is_missing_and_leaves_no_process() -> anyhow::Result<()> {
     let folder = tempfile::tempdir()?;
+    let programs = tempfile::tempdir()?;
+    let path = std::env::var_os("PATH").context("PATH is set")?;
+    for program in std::env::split_paths(&path).flat_map(std::fs::read_dir).flatten().flatten() {
+        if program.file_name() != "ip" && program.file_name() != "git" {
+            // Of two with one name the first counts.
+            let _ = std::os::unix::fs::symlink(program.path(), programs.path().join(program.file_name()));
+        }
+    }
     let mut command = jepsen(folder.path(), &["--nodes", "3", "--agents", "0", "--seconds", "600", "--fault", "none"])?;
-    let mut child = command.env("PATH", folder.path()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
+    let mut child = command.env("PATH", programs.path()).stdout(Stdio::null()).stderr(Stdio::piped()).spawn()?;
     let mut lines = BufReader::new(child.stderr.take().context("its messages")?).lines();
     for missing in ["partitions, late packets, power cuts and full disks are left out", "git can't be run"] {
         while !timeout(ENDS_WITHIN, lines.next_line()).await??.context(missing)?.contains(missing) {}

@@ -37,9 +37,9 @@ fn a_ticket_number_tells_whether_a_line_elsewhere_is_the_same_task() {
         let rest = "- [ ] sew the door\n- [ ] buy steel pegs\n";
         align(&known(&format!("- [ ] {old}\n{rest}")), &parse(&format!("{rest}- [ ] {new}\n")))[2]
     };
-    assert_eq!(moved("review insurance papers #4711", "sign insurance papers today #4711"), Some(0));
-    assert_eq!(moved("review insurance papers first", "sign insurance papers today first"), None);
-    assert_eq!(moved("review insurance papers again #4711", "review insurance papers again #4712"), None);
+    assert_eq!(moved("photocopy harbour permit #4711", "laminate harbour permit tomorrow #4711"), Some(0));
+    assert_eq!(moved("photocopy harbour permit quay", "laminate harbour permit tomorrow quay"), None);
+    assert_eq!(moved("photocopy harbour permit quay #4711", "photocopy harbour permit quay #4712"), None);
 }
 
 #[test]
