@@ -157,6 +157,43 @@ async fn a_laptop_syncs_without_being_a_node() -> anyhow::Result<()> {
     Ok(())
 }
 
+#[tokio::test]
+async fn the_breaker_of_each_node_is_shown_and_can_be_reset() -> anyhow::Result<()> {
+    let mut harness = Harness::start(3).await?;
+    let mut ann = Laptop::of(&harness, "ann")?;
+    ann.start().await?;
+    check(&ann.bind()?, 0, &["agent"]);
+    let endpoints = Profile::load(&ann.profile)?.endpoints;
+    let breakers = || {
+        let said = ann.zyflow(&["-o", "json", "agent", "status"]).map(|said| said.out).unwrap_or_default();
+        let status: serde_json::Value = serde_json::from_str(&said).unwrap_or_default();
+        [0, 1, 2].map(|node| status[0]["breakers"][&endpoints[node]].as_str().unwrap_or_default().to_owned())
+    };
+    assert_eq!(breakers(), ["closed"; 3]);
+
+    // The agent goes on with the second node, so nothing but the command closes the breaker of the first.
+    harness.cluster.kill(1).await?;
+    until("the first node has failed", || breakers() == ["half-open", "closed", "closed"]).await?;
+    check(&ann.zyflow(&["agent", "status"])?, 0, &[&format!("{}: the breaker is half-open", endpoints[0])]);
+    check(&ann.zyflow(&["agent", "reset-breakers"])?, 0, &[&endpoints[0], "half-open"]);
+    assert_eq!(breakers(), ["closed"; 3]);
+
+    for node in [3, 2] {
+        harness.cluster.kill(node).await?;
+    }
+    until("the agent pauses after two nodes", || breakers()[1..] == ["open"; 2]).await?;
+    for node in 1..=3 {
+        harness.cluster.restart(node).await?;
+    }
+    let has_answered = || {
+        // It ends the pause, and closes no breaker.
+        let looked = ann.zyflow(&["checkout", "rescan", &ann.files.to_string_lossy()]);
+        looked.is_ok() && breakers().contains(&"closed".to_owned()) && !breakers().contains(&"open".to_owned())
+    };
+    until("a node answers", has_answered).await?;
+    Ok(harness.cluster.stop().await?)
+}
+
 /// Whoever comes back and has missed nothing is connected all the same.
 #[tokio::test]
 async fn a_connection_that_brings_no_news_counts() -> anyhow::Result<()> {

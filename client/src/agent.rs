@@ -10,8 +10,9 @@
 //! It has what its owner may see, under their certificate, and no data key. What it remembers of texts is sealed with a key of its own. While no
 //! node answers, edits wait in their files, and are merged against what was agreed on last.
 //!
-//! `mirror` and `follow` bring the cluster's side, `cluster` shows it to the checkouts, `local` answers `zyflow` on this machine.
+//! `mirror` and `follow` bring the cluster's side, `breakers` says which nodes fail, `cluster` shows it to the checkouts, `local` answers `zyflow` on this machine.
 
+mod breakers;
 mod cluster;
 mod follow;
 mod followed;
@@ -34,6 +35,7 @@ use tokio::runtime::Handle as Runtime;
 use tokio::sync::watch;
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
+use zyflow_api::v1;
 use zyflow_checkout::{Config, StateSeal, Timing, WritePolicy};
 use zyflow_checkouts::list::{Binding, List};
 use zyflow_checkouts::{Checkouts, CheckoutsError, Home, LocalSeal};
@@ -46,6 +48,7 @@ use crate::error::ClientError;
 use crate::platform::{end_process, machine_name, make_private_folder};
 use crate::profile::Profile;
 use crate::renewal::{is_due, renew, renew_ended};
+use breakers::Breakers;
 use cluster::AgentCluster;
 use follow::Following;
 
@@ -300,6 +303,25 @@ impl AgentHome {
         }
     }
 
+    /// The breaker of each node of the profile. Each project has a connection of its own, and the worst one counts.
+    fn breakers(&self) -> Vec<v1::Breaker> {
+        let Ok(client) = self.clients.borrow().clone() else { return Vec::new() };
+        let all: Vec<_> = self.projects().values().filter_map(Weak::upgrade).collect();
+        let breaker = |address: &str| {
+            let state = all.iter().map(|following| following.link.breakers().state(address)).max();
+            v1::Breaker { service: address.to_owned(), state: state.unwrap_or_default().name().to_owned() }
+        };
+        client.endpoints().map(breaker).collect()
+    }
+
+    /// Closes all breakers, and ends their pauses.
+    fn reset_breakers(&self) {
+        for following in self.projects().values().filter_map(Weak::upgrade) {
+            *following.link.breakers() = Breakers::default();
+        }
+        self.call_again();
+    }
+
     /// How the connections stand, by project.
     fn standings(&self) -> Vec<(String, Standing)> {
         let projects = self.projects();
@@ -372,4 +394,40 @@ impl Home for AgentHome {
 fn owner(profile: &Path) -> Result<String, AgentError> {
     let profile = Profile::load(profile).map_err(ClientError::from)?;
     Ok(holder_in(&profile.cert).map_err(ClientError::from)?.name)
+}
+
+#[cfg(test)]
+mod tests {
+    use zyflow_checkouts::list::Policy;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn checkouts_are_counted_while_another_one_is_being_added() {
+        let folder = tempfile::tempdir().unwrap();
+        let (key, state) = (folder.path().join("key"), folder.path().join("state"));
+        make_private_folder(&state).unwrap();
+        create_key_file(&key).unwrap();
+        let local = LocalKey::create_or_load(&state.join("seal.key"), &load_key_ring(&key, &state).unwrap()).unwrap();
+        let (_way, clients) = watch::channel(Err("there is no profile".into()));
+        let (runtime, list) = (Runtime::current(), List::new(state));
+        let home = AgentHome {
+            owner: "ann".to_owned(),
+            clients,
+            seal: Arc::new(LocalSeal(Arc::new(local))),
+            runtime: runtime.clone(),
+            list: list.clone(),
+            projects: Mutex::default(),
+        };
+        let checkouts = Checkouts::start(home, list, runtime).await.unwrap();
+        for (before, name) in ["one", "two"].into_iter().enumerate() {
+            let binding = Binding::new(folder.path().join(name), "demo", Policy::Off, None, "checkout-");
+            let meanwhile = |_: &[Binding]| {
+                assert_eq!(checkouts.census().checkouts(), before);
+                Ok(())
+            };
+            checkouts.add(binding, None, meanwhile).await.unwrap();
+            assert_eq!(checkouts.census().checkouts(), before + 1);
+        }
+    }
 }

@@ -11,7 +11,7 @@
 
 use crate::channel::{channel, in_process, status_error, was_sent};
 use crate::error::ClientError;
-use crate::pipeline::{Pipeline, Slot};
+use crate::pipeline::{Pipeline, Slot, inherited_span};
 use crate::profile::Profile;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
@@ -108,8 +108,10 @@ struct Connection {
 }
 
 impl Connection {
-    fn new(channel: Channel) -> Self {
-        Self { channel, commands: Slot::new(), lookups: Slot::new() }
+    /// That of a service, which runs for days, isn't part of the trace of whoever started it.
+    fn new(channel: Channel, is_of_service: bool) -> Self {
+        let parent = if is_of_service { None } else { inherited_span() };
+        Self { channel, commands: Slot::new(parent.clone()), lookups: Slot::new(parent) }
     }
 }
 
@@ -146,7 +148,7 @@ impl Client {
     fn made(profile: &Profile, connections: NonZeroUsize, rests: bool) -> Result<Self, ClientError> {
         let connector = Connector::new(TlsMaterial::load(&profile.tls_files(), Some(&profile.cluster))?);
         let node = |address: &String| {
-            let connection = |_| channel(address, &connector, rests).map(Connection::new);
+            let connection = |_| channel(address, &connector, rests).map(|channel| Connection::new(channel, rests));
             let connections = (0..connections.get()).map(connection).collect::<Result<_, _>>()?;
             Ok(Node { address: address.clone(), connections, heard: Mutex::default() })
         };
@@ -157,7 +159,7 @@ impl Client {
 
     /// A client of a node in this process. The node knows who is at the other end of what `connect` gives.
     pub fn in_process(cluster: &str, connect: impl Fn() -> DuplexStream + Send + 'static) -> Self {
-        Self::of_one(cluster, "this node", in_process(connect))
+        Self::of_one(cluster, "this node", Connection::new(in_process(connect), true))
     }
 
     /// A client of one node, for a program that has loaded its certificate already.
@@ -165,11 +167,11 @@ impl Client {
     /// # Errors
     /// Where `address` is none.
     pub fn with_connector(cluster: &str, address: &str, connector: &Connector) -> Result<Self, ClientError> {
-        Ok(Self::of_one(cluster, address, channel(address, connector, false)?))
+        Ok(Self::of_one(cluster, address, Connection::new(channel(address, connector, false)?, false)))
     }
 
-    fn of_one(cluster: &str, address: &str, channel: Channel) -> Self {
-        let connections = vec![Connection::new(channel)];
+    fn of_one(cluster: &str, address: &str, connection: Connection) -> Self {
+        let connections = vec![connection];
         let nodes = vec![Node { address: address.to_owned(), connections, heard: Mutex::default() }];
         let (cluster, preferred) = (cluster.to_owned(), AtomicUsize::new(0));
         Self { shared: Arc::new(Shared { cluster, nodes, preferred, known: Mutex::default() }) }

@@ -20,6 +20,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
+use tonic::metadata::AsciiMetadataValue;
 use tonic::transport::Channel;
 use tonic::{Code, Request, Response, Status, Streaming};
 use zyflow_api::MESSAGE_BYTES_MAX;
@@ -87,19 +88,29 @@ impl Piped for LookupRequest {
     }
 }
 
+/// The span that a script or a CI job that is traced has handed to this program.
+pub(crate) fn inherited_span() -> Option<AsciiMetadataValue> {
+    std::env::var("TRACEPARENT").ok()?.parse().ok()
+}
+
 /// The place of a connection's stream, which is opened when it is first needed.
-pub(crate) struct Slot<Q: Piped>(Mutex<Option<Arc<Pipeline<Q>>>>);
+pub(crate) struct Slot<Q: Piped> {
+    current: Mutex<Option<Arc<Pipeline<Q>>>>,
+    /// The span that all its calls belong to.
+    parent: Option<AsciiMetadataValue>,
+}
 
 impl<Q: Piped> Slot<Q> {
-    pub(crate) fn new() -> Self {
-        Self(Mutex::default())
+    pub(crate) fn new(parent: Option<AsciiMetadataValue>) -> Self {
+        Self { current: Mutex::default(), parent }
     }
 
     /// The open stream; a broken one is replaced, unless the node knows no such call.
     pub(crate) fn get(&self, address: &str, channel: &Channel) -> Arc<Pipeline<Q>> {
-        let mut current = locked(&self.0);
+        let mut current = locked(&self.current);
         current.take_if(|pipeline| pipeline.has_ended() && !pipeline.is_unknown());
-        Arc::clone(current.get_or_insert_with(|| Arc::new(Pipeline::open(address, channel.clone()))))
+        let open = || Arc::new(Pipeline::open(address, channel.clone(), self.parent.clone()));
+        Arc::clone(current.get_or_insert_with(open))
     }
 }
 
@@ -121,10 +132,14 @@ struct Waiting<A> {
 
 impl<Q: Piped> Pipeline<Q> {
     /// Opens a stream; a failure to do so is told to the first callers.
-    fn open(address: &str, channel: Channel) -> Self {
+    fn open(address: &str, channel: Channel, parent: Option<AsciiMetadataValue>) -> Self {
         let (outgoing, requests) = mpsc::channel(OUTGOING_MAX);
         let waiting = Arc::new(Mutex::new(Waiting { calls: BTreeMap::new(), ended: None }));
-        let reader = tokio::spawn(read(channel, requests, Arc::clone(&waiting)));
+        let mut call = Request::new(ReceiverStream::new(requests));
+        if let Some(parent) = parent {
+            call.metadata_mut().insert("traceparent", parent);
+        }
+        let reader = tokio::spawn(read(channel, call, Arc::clone(&waiting)));
         Self {
             address: address.to_owned(),
             outgoing,
@@ -197,8 +212,8 @@ fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-async fn read<Q: Piped>(channel: Channel, requests: mpsc::Receiver<Q>, waiting: Arc<Mutex<Waiting<Q::Answer>>>) {
-    let status = answers(channel, requests, &waiting).await;
+async fn read<Q: Piped>(channel: Channel, call: Request<ReceiverStream<Q>>, waiting: Arc<Mutex<Waiting<Q::Answer>>>) {
+    let status = answers(channel, call, &waiting).await;
     let mut waiting = locked(&waiting);
     waiting.ended = Some(status);
     waiting.calls.clear();
@@ -207,14 +222,9 @@ async fn read<Q: Piped>(channel: Channel, requests: mpsc::Receiver<Q>, waiting: 
 /// Hands out answers until the stream ends, and says why it did.
 async fn answers<Q: Piped>(
     channel: Channel,
-    requests: mpsc::Receiver<Q>,
+    call: Request<ReceiverStream<Q>>,
     waiting: &Mutex<Waiting<Q::Answer>>,
 ) -> Status {
-    let mut call = Request::new(ReceiverStream::new(requests));
-    // How a script or a CI job that is traced hands its span to the programs that it starts.
-    if let Some(parent) = std::env::var("TRACEPARENT").ok().and_then(|parent| parent.parse().ok()) {
-        call.metadata_mut().insert("traceparent", parent);
-    }
     let mut stream = match Q::open(channel, call).await {
         Ok(response) => response.into_inner(),
         Err(status) => return status,

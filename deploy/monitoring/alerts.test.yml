@@ -25,6 +25,7 @@ tests:
       - { eval_time: 8h, alertname: ZyflowStateDiffers }
       - { eval_time: 8h, alertname: ZyflowCertificateEnds }
       - { eval_time: 8h, alertname: ZyflowFilesNotSynced }
+      - { eval_time: 8h, alertname: ZyflowCheckoutNotRunning }
 
   - name: everything at once
     interval: 1m
@@ -40,6 +41,7 @@ tests:
       - { series: 'zyflow_certificate_left_seconds{instance="a"}', values: "1500000-60x480" }
       - { series: 'zyflow_certificate_life_seconds{instance="a"}', values: "7776000x480" }
       - { series: 'zyflow_files_unsynced{instance="a"}', values: "2x480" }
+      - { series: 'zyflow_checkouts_in_state{instance="a", state="stopped"}', values: "1x480" }
     promql_expr_test:
       # Which alerts fire: what each says is text for people.
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
@@ -53,6 +55,37 @@ tests:
           - { labels: '{alertname="ZyflowStateDiffers"}', value: 1 }
           - { labels: '{alertname="ZyflowCertificateEnds"}', value: 1 }
           - { labels: '{alertname="ZyflowFilesNotSynced"}', value: 1 }
+          - { labels: '{alertname="ZyflowCheckoutNotRunning"}', value: 1 }
+
+  - name: checkouts and files, each case on a node of its own
+    interval: 1m
+    input_series:
+      - { series: 'zyflow_raft_has_leader{instance="a"}', values: "1x60" }
+      - { series: 'zyflow_files_behind{instance="mirror"}', values: "5x60" }
+      - { series: 'zyflow_files_unsynced{instance="mirror"}', values: "0x60" }
+      - { series: 'zyflow_files_unsynced{instance="new"}', values: "_x39 7x20" }
+      - { series: 'zyflow_files_unsynced{instance="busy"}', values: "1x20 0 1x20 0 1x16" }
+      - { series: 'zyflow_files_unsynced{instance="scrape-failed"}', values: "1x20 stale 1x38" }
+      - { series: 'zyflow_files_unsynced{instance="parked"}', values: "0x60" }
+      - { series: 'zyflow_files_parked{instance="parked"}', values: "1x60" }
+      - { series: 'zyflow_files_unsynced{instance="both"}', values: "1x60" }
+      - { series: 'zyflow_files_parked{instance="both"}', values: "1x60" }
+      - { series: 'zyflow_checkouts_in_state{instance="paused", state="paused"}', values: "1x60" }
+      - { series: 'zyflow_checkouts_in_state{instance="paused", state="running"}', values: "3x60" }
+      - { series: 'zyflow_checkouts_in_state{instance="new", state="starting"}', values: "_x35 1x24" }
+      - { series: 'zyflow_checkouts_in_state{instance="never-starts", state="starting"}', values: "1x60" }
+      - { series: 'zyflow_checkouts_in_state{instance="stopped", state="stopped"}', values: "1x60" }
+      - { series: 'zyflow_checkouts_in_state{instance="hung", state="hung"}', values: "1x60" }
+    promql_expr_test:
+      - expr: count by (alertname, instance) (ALERTS{alertstate="firing"})
+        eval_time: 45m
+        exp_samples:
+          - { labels: '{alertname="ZyflowFilesNotSynced", instance="scrape-failed"}', value: 1 }
+          - { labels: '{alertname="ZyflowFilesNotSynced", instance="parked"}', value: 1 }
+          - { labels: '{alertname="ZyflowFilesNotSynced", instance="both"}', value: 1 }
+          - { labels: '{alertname="ZyflowCheckoutNotRunning", instance="never-starts"}', value: 1 }
+          - { labels: '{alertname="ZyflowCheckoutNotRunning", instance="stopped"}', value: 1 }
+          - { labels: '{alertname="ZyflowCheckoutNotRunning", instance="hung"}', value: 1 }
 
   - name: no node answers at all
     interval: 1m

@@ -43,7 +43,15 @@ groups:
         annotations:
           summary: "A certificate of {{ $labels.instance }} ends soon, and nobody renews it."
 
+      # A scrape that fails doesn't begin the wait anew.
       - alert: ZyflowFilesNotSynced
-        expr: min_over_time(zyflow_files_unsynced[30m]) > 0
+        expr: last_over_time(zyflow_files_unsynced[5m]) > 0 or last_over_time(zyflow_files_parked[5m]) > 0
+        for: 30m
         annotations:
-          summary: "{{ $value }} files in checkouts of {{ $labels.instance }} have had edits for half an hour that the cluster hasn't got. `zyflow checkout status` says why."
+          summary: "Files in checkouts of {{ $labels.instance }} haven't been synced for half an hour. `zyflow checkout status` says why."
+
+      - alert: ZyflowCheckoutNotRunning
+        expr: sum without (state) (last_over_time(zyflow_checkouts_in_state{state=~"starting|stopped|hung"}[5m])) > 0
+        for: 15m
+        annotations:
+          summary: "A checkout of {{ $labels.instance }} has stopped, doesn't start, or waits for its disk. `zyflow checkout list` says why."

@@ -9,7 +9,9 @@
 //!
 //! Names follow the conventions of Prometheus: `zyflow_` first, the unit last, `_total` for what only grows. The values of labels are texts of this
 //! program, or numbers of members, and never anything that a caller sent: so no metric can grow without bound, or hold what somebody wrote.
+//! Every counter is there from the start, at 0: Prometheus sees no increase in the first value of a series.
 
+mod components;
 mod readings;
 
 use std::collections::BTreeMap;
@@ -22,12 +24,15 @@ use tokio::sync::watch;
 use tonic::codegen::http::HeaderMap;
 use tracing::{Event, Level as LogLevel, Subscriber};
 use tracing_subscriber::layer::{Context, Layer};
+use zyflow_api::ApiError;
+use zyflow_api::v1::ErrorCode;
 use zyflow_machine::command::Body;
-use zyflow_machine::record::Conflict;
+use zyflow_machine::record::{Conflict, ConflictClass};
 
 pub use readings::Readings;
 
 use crate::rights::calls::CALLS;
+use components::{COMPONENTS, component};
 
 const PROPOSALS: &str = "zyflow_proposals_total";
 const ANSWERS: &str = "zyflow_cached_answers_total";
@@ -80,7 +85,10 @@ fn by_label<M>(labels: impl IntoIterator<Item = &'static str>) -> BTreeMap<&'sta
 
 static COMMAND_TIMES: ByLabel<Histogram> = LazyLock::new(|| by_label(KINDS));
 static REQUEST_TIMES: ByLabel<Histogram> = LazyLock::new(|| by_label(CALLS.iter().map(|call| call.path)));
-static RESULTS: ByLabel<Counter> = LazyLock::new(|| by_label(["accepted", "stale", "rejected", "duplicate", "error"]));
+static RESULTS: ByLabel<Counter> = LazyLock::new(|| by_label(OUTCOMES));
+
+/// What can come of a command.
+const OUTCOMES: [&str; 5] = ["accepted", "stale", "rejected", "duplicate", "error"];
 
 /// Where answers are kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -148,6 +156,7 @@ impl Metrics {
         for (name, text) in HISTOGRAMS {
             describe_histogram!(name, text);
         }
+        register();
         Ok(Self { handle })
     }
 
@@ -177,36 +186,17 @@ impl Metrics {
 
     /// Counts what came of a cache.
     pub(crate) fn count_answer(level: Level, result: AnswerResult) {
-        let level = match level {
-            Level::Memory => "memory",
-            Level::Shared => "shared",
-        };
-        let result = match result {
-            AnswerResult::Hit => "hit",
-            AnswerResult::Miss => "miss",
-            AnswerResult::Skipped => "skipped",
-            AnswerResult::Error => "error",
-            AnswerResult::Damaged => "damaged",
-            AnswerResult::Kept => "kept",
-            AnswerResult::Unkept => "unkept",
-        };
-        counter!(ANSWERS, "level" => level, "result" => result).increment(1);
+        answers(level, result).increment(1);
     }
 
     /// Counts a conflict that was recorded.
     pub(crate) fn count_conflict(conflict: &Conflict) {
-        let state = if conflict.settled.is_some() { "settled" } else { "open" };
-        counter!(CONFLICTS, "class" => format!("{:?}", conflict.class).to_lowercase(), "state" => state).increment(1);
+        conflicts(conflict.class, conflict.settled.is_some()).increment(1);
     }
 
     /// Notes how long an edit of a file took.
     pub(crate) fn time_sync(stage: Stage, took: Duration) {
-        let stage = match stage {
-            Stage::Proposed => "proposed",
-            Stage::Committed => "committed",
-            Stage::Written => "written",
-        };
-        histogram!(SYNC, "stage" => stage).record(took);
+        sync_times(stage).record(took);
     }
 
     /// The same from a time of day on. Clocks of two machines differ: what seems to come from the future took no time.
@@ -236,7 +226,7 @@ impl Metrics {
     /// Counts a call that was answered so.
     pub(crate) fn count_request_error(path: &'static str, code: tonic::Code) {
         if code != tonic::Code::Ok {
-            counter!(REQUEST_ERRORS, "operation" => operation(path), "code" => format!("{code:?}")).increment(1);
+            request_errors(path, code).increment(1);
         }
     }
 
@@ -260,6 +250,78 @@ impl Metrics {
     pub fn render(&self, readings: &Readings) -> String {
         self.handle.render() + &readings.render()
     }
+}
+
+/// Makes the series of what happens seldom, so that its first time shows as an increase.
+fn register() {
+    use AnswerResult::{Damaged, Error, Hit, Kept, Miss, Skipped, Unkept};
+    use ConflictClass::{Data, Dependency, Permission, Schema, Structure, Version};
+    for result in OUTCOMES {
+        counter!(PROPOSALS, "result" => result).increment(0);
+    }
+    for result in ["sent", "dropped"] {
+        Metrics::count_spans(result, 0);
+    }
+    for result in [Hit, Miss] {
+        answers(Level::Memory, result).increment(0);
+    }
+    for result in [Hit, Miss, Skipped, Error, Damaged, Kept, Unkept] {
+        answers(Level::Shared, result).increment(0);
+    }
+    for class in [Data, Structure, Version, Dependency, Permission, Schema] {
+        for is_settled in [false, true] {
+            conflicts(class, is_settled).increment(0);
+        }
+    }
+    for component in COMPONENTS {
+        for name in [ERRORS, WARNINGS] {
+            counter!(name, "component" => *component).increment(0);
+        }
+    }
+    for error in (1..).map_while(|number| ErrorCode::try_from(number).ok()) {
+        let code = tonic::Status::from(ApiError::new(error, "")).code();
+        for call in &CALLS {
+            request_errors(call.path, code).increment(0);
+        }
+    }
+    for stage in [Stage::Proposed, Stage::Committed, Stage::Written] {
+        drop(sync_times(stage));
+    }
+}
+
+fn answers(level: Level, result: AnswerResult) -> Counter {
+    let level = match level {
+        Level::Memory => "memory",
+        Level::Shared => "shared",
+    };
+    let result = match result {
+        AnswerResult::Hit => "hit",
+        AnswerResult::Miss => "miss",
+        AnswerResult::Skipped => "skipped",
+        AnswerResult::Error => "error",
+        AnswerResult::Damaged => "damaged",
+        AnswerResult::Kept => "kept",
+        AnswerResult::Unkept => "unkept",
+    };
+    counter!(ANSWERS, "level" => level, "result" => result)
+}
+
+fn conflicts(class: ConflictClass, is_settled: bool) -> Counter {
+    let state = if is_settled { "settled" } else { "open" };
+    counter!(CONFLICTS, "class" => format!("{class:?}").to_lowercase(), "state" => state)
+}
+
+fn request_errors(path: &'static str, code: tonic::Code) -> Counter {
+    counter!(REQUEST_ERRORS, "operation" => operation(path), "code" => format!("{code:?}"))
+}
+
+fn sync_times(stage: Stage) -> Histogram {
+    let stage = match stage {
+        Stage::Proposed => "proposed",
+        Stage::Committed => "committed",
+        Stage::Written => "written",
+    };
+    histogram!(SYNC, "stage" => stage)
 }
 
 /// Something that is under way, and timed until this is dropped.
@@ -361,13 +423,6 @@ impl<S: Subscriber> Layer<S> for CountErrors {
     }
 }
 
-/// The part of the program that a module belongs to: crate and outermost module, with a slash between.
-fn component(module: &str) -> String {
-    let mut parts = module.trim_start_matches("zyflow_").split("::");
-    let (part, inner) = (parts.next().unwrap_or_default(), parts.next());
-    inner.map_or_else(|| part.to_owned(), |inner| format!("{part}/{inner}"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -395,12 +450,16 @@ mod tests {
                 tracing::error!(target: "zyflow_raft::network::client", "no answer");
                 tracing::error!(target: "zyflow_raft::network::gate", "a stranger");
                 tracing::warn!(target: "openraft", "slow");
+                tracing::warn!(target: "zyflow_raft::networking", "of a module that isn't listed");
+                tracing::warn!(target: "h2::proto", "of a library that isn't listed");
                 tracing::info!("nothing to count");
             });
         });
         let page = recorder.handle().render();
         assert!(page.contains(r#"zyflow_errors_total{component="raft/network"} 2"#), "{page}");
         assert!(page.contains(r#"zyflow_warnings_total{component="openraft"} 1"#), "{page}");
-        assert_eq!(page.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).count(), 2, "{page}");
+        assert!(page.contains(r#"zyflow_warnings_total{component="raft"} 1"#), "{page}");
+        assert!(page.contains(r#"zyflow_warnings_total{component="other"} 1"#), "{page}");
+        assert_eq!(page.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).count(), 4, "{page}");
     }
 }

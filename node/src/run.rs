@@ -413,7 +413,6 @@ struct NodeProbe {
 
 impl Probe for NodeProbe {
     fn metrics(&self) -> String {
-        let (checkouts, files_unsynced) = self.checkouts.count();
         let readings = Readings {
             status: self.consensus.status(),
             counts: self.consensus.counts(),
@@ -421,8 +420,7 @@ impl Probe for NodeProbe {
             backlog_ops: self.tables.backlog_ops(),
             consensus_delay: self.consensus.delay(),
             disk_free_bytes: self.log.free_space(),
-            checkouts,
-            files_unsynced,
+            census: self.checkouts.census(),
             digest_alarm: self.findings.alarm(),
             digest_compared: self.findings.compared(),
             digest_recomputed: self.findings.recomputed(),

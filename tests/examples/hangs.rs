@@ -3,25 +3,31 @@
 #[path = "../operations/hangs.rs"]
 mod hangs;
 
-use anyhow::Context;
+use anyhow::anyhow;
+use hangs::{Hangs, Part};
 use zyflow_tests::{Harness, median, plans};
 
-const FIGURES: [&str; 3] =
-    ["ms from a save to another checkout", "writes a second, 1 client", "writes a second, 64 clients"];
-
-/// With the writes that come before a measurement, the 10 s after which a query rests for commits.
-const UNTIL_LONG: std::time::Duration = std::time::Duration::from_secs(8);
+/// In the order in which they are measured, from the moment when all hang.
+const FIGURES: [&str; 4] = [
+    "writes a second, 1 client, at once",
+    "writes a second, 64 clients",
+    "ms from a save to another checkout",
+    "writes a second, 1 client, once the watcher's stream is full",
+];
 
 #[tokio::main]
 async fn main() -> anyhow::Result<()> {
     let rounds: usize = std::env::args().nth(1).map_or(Ok(7), |rounds| rounds.parse())?;
     let mut harness = Harness::start(3).await?;
-    let mut hangs = hangs::Hangs::prepare(&mut harness).await?.context("it needs root, loop devices and ntfs-3g")?;
+    let mut hangs = Hangs::prepare(&mut harness).await?.map_err(|reason| anyhow!(reason))?;
+    // Not counted: it makes the tasks.
+    harness.rate(&["--seconds", "1"])?;
     let mut pairs = Vec::new();
     for round in 1..=rounds {
         let quiet = measure(&harness, hangs.node).await?;
-        hangs.begin(&harness)?;
-        tokio::time::sleep(UNTIL_LONG).await;
+        for part in Part::ALL {
+            hangs.begin(&harness, part).await?;
+        }
         let hanging = measure(&harness, hangs.node).await?;
         hangs.end();
         eprintln!("round {round} of {rounds}: {quiet:.1?} and {hanging:.1?}");
@@ -35,9 +41,7 @@ async fn main() -> anyhow::Result<()> {
     Ok(harness.cluster.stop().await?)
 }
 
-async fn measure(harness: &Harness, node: u64) -> anyhow::Result<[f64; 3]> {
+async fn measure(harness: &Harness, node: u64) -> anyhow::Result<[f64; 4]> {
     let rate = |clients| harness.rate(&["--seconds", "2", "--clients", clients]);
-    // Not counted: meanwhile the watcher's stream fills.
-    rate("64")?;
-    Ok([plans::save_ms(harness, node).await?, rate("1")?, rate("64")?])
+    Ok([rate("1")?, rate("64")?, plans::save_ms(harness, node).await?, rate("1")?])
 }

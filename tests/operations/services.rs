@@ -14,9 +14,9 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
 use tokio::sync::watch;
-use zyflow_tests::{binary, check, said, until};
+use zyflow_tests::{binary, check, leave_out, said, text, until};
 
-use super::{http, start};
+use super::{LOGIN, metric, page, start, until_has};
 
 /// Takes whatever is posted to it, while it is well.
 struct Receiver {
@@ -101,6 +101,36 @@ async fn one_edit_is_traced_from_its_caller_over_three_nodes_into_their_files() 
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_agents_edits_are_no_part_of_the_trace_of_whoever_started_it() -> anyhow::Result<()> {
+    let (mut harness, collector) = (start(1).await?, Receiver::start(true).await?);
+    harness.configure(|config| format!("{config}\n[traces]\nendpoint = \"{}\"\n", collector.url)).await?;
+    let (program, home) = (binary("zyflow")?, harness.folder().join("ann"));
+    let (folder, file) = (home.join("app"), home.join("app").join(LOGIN));
+    std::fs::create_dir_all(&folder)?;
+    let traced = |trace: &str, args: &[&str]| {
+        let mut command = Command::new(&program);
+        command.env("ZYFLOW_PROFILE", harness.cluster.layout().profile()).env("HOME", &home).args(args);
+        command.env("TRACEPARENT", format!("00-{}-{}-01", trace.repeat(16), "22".repeat(8)));
+        command.env_remove("XDG_STATE_HOME").env_remove("XDG_CONFIG_HOME");
+        command
+    };
+    let mut agent = tokio::process::Command::from(traced("33", &["agent", "run"])).kill_on_drop(true).spawn()?;
+    until("the agent", || traced("44", &["agent", "status"]).output().is_ok_and(|said| said.status.success())).await?;
+    let add = ["checkout", "add", &folder.to_string_lossy(), "--project", "demo"];
+    check(&said(&traced("44", &add).output()?)?, 0, &["agent"]);
+    until_has(&file, "[ ] 1.1").await?;
+    std::fs::write(&file, text(&file).replace("[ ] 1.1", "[x] 1.1"))?;
+    until_has(&harness.file(1, LOGIN), "[x] 1.1").await?;
+
+    // Spans arrive in order, and a caller who is traced gets one whether its revision is sampled or not.
+    check(&said(&traced("55", &["task", "add", "add-login", "Feed the quokka"]).output()?)?, 0, &[]);
+    until("a later span", || !collector.spans(&[0x55; 16], "propose").is_empty()).await?;
+    assert_eq!(collector.spans(&[0x33; 16], "propose"), []);
+    agent.kill().await?;
+    Ok(harness.cluster.stop().await?)
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn services_that_keep_failing_are_told_and_left_alone_until_their_breakers_close() -> anyhow::Result<()> {
     let (mut harness, service) = (start(1).await?, Receiver::start(false).await?);
     let url = &service.url;
@@ -120,18 +150,15 @@ async fn services_that_keep_failing_are_told_and_left_alone_until_their_breakers
         .await?;
     }
     check(&harness.zyflow(&["status"])?, 0, &["its webhook have failed", "its collector have failed"]);
-    let metrics = reqwest::get(format!("http://{}/metrics", http(&harness)?)).await?.text().await?;
-    for line in
-        [r#"zyflow_breaker_state{service="webhook",state="closed"} 0"#, r#"zyflow_spans_total{result="dropped"}"#]
-    {
-        assert!(metrics.contains(line), "{line} is missing in {metrics}");
-    }
+    assert_eq!(metric::<u64>(&harness, r#"zyflow_breaker_state{service="webhook",state="closed"}"#).await?, 0);
+    assert!(metric::<u64>(&harness, r#"zyflow_spans_total{result="dropped"}"#).await? > 0);
+    let metrics = page(&harness).await?;
     match Command::new("promtool").args(["check", "metrics"]).stdin(Stdio::piped()).stderr(Stdio::piped()).spawn() {
         Ok(mut promtool) => {
             promtool.stdin.take().context("its input")?.write_all(metrics.as_bytes())?;
             check(&said(&promtool.wait_with_output()?)?, 0, &[]);
         }
-        Err(error) => eprintln!("the metrics aren't checked, as promtool can't be run: {error}"),
+        Err(error) => leave_out(&format!("the check of the metrics needs promtool: {error}"))?,
     }
 
     // While the service still fails, nothing but the command closes a breaker.

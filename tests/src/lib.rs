@@ -184,6 +184,16 @@ pub async fn until(what: &str, mut is_so: impl FnMut() -> bool) -> anyhow::Resul
     Ok(())
 }
 
+/// Says why this machine can't run a test.
+///
+/// # Errors
+/// Where the variable `CI` is set: there every test has to run.
+pub fn leave_out(reason: &str) -> anyhow::Result<()> {
+    ensure!(std::env::var_os("CI").is_none(), "no test is left out where CI is set: {reason}");
+    eprintln!("left out: {reason}");
+    Ok(())
+}
+
 /// The middle one of some measurements.
 ///
 /// # Panics

@@ -1,6 +1,7 @@
 //! What nodes take of their machine.
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::Context;
 
@@ -15,6 +16,17 @@ pub fn memory_mib(pid: u32) -> anyhow::Result<(u64, u64)> {
         Ok(line.trim().trim_end_matches(" kB").parse::<u64>()? / 1024)
     };
     Ok((line("VmRSS:")?, line("VmHWM:")?))
+}
+
+/// How long all threads of a process have run so far, those that have ended included, in steps of 10 ms.
+///
+/// # Errors
+/// It doesn't run.
+pub fn processor_time(pid: u32) -> anyhow::Result<Duration> {
+    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    // The fields `utime` and `stime` of proc(5), counted from behind the name, which may hold spaces.
+    let ticks = stat.rsplit_once(')').context("the kernel tells it")?.1.split_whitespace().skip(11).take(2);
+    Ok(Duration::from_millis(10 * ticks.map(str::parse::<u64>).sum::<Result<u64, _>>()?))
 }
 
 /// The bytes of all files below a folder.

@@ -1,17 +1,18 @@
 //! The checkouts of one machine: which there are, kept in a folder, and the engine of each (`zyflow-checkout`). For nodes and for agents.
 //!
-//! [`list`] is what stands on the disk, [`answers`] how checkouts are told over the API. What differs between a node and an agent is a
+//! [`list`] is what stands on the disk, [`answers`] how checkouts are told over the API, [`Census`] how they are counted. What differs between a node and an agent is a
 //! [`Home`]: how the cluster is reached, in whose name, and whether an engine may begin.
 //!
 //! Where a checkout lies is this machine's own business and never replicated. The list is written before an engine starts, or after it stopped.
 
 pub mod answers;
+mod census;
 mod disk;
 pub mod list;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::sync::{Arc, PoisonError};
 use std::time::Duration;
 
 use tokio::runtime::Handle as Runtime;
@@ -19,9 +20,10 @@ use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
-use zyflow_checkout::{Checkout, CheckoutStatus, Cluster, Config, FileState, Handle, SealError, StateSeal, Take};
+use zyflow_checkout::{Checkout, CheckoutStatus, Cluster, Config, Handle, SealError, StateSeal, Take};
 use zyflow_crypto::LocalKey;
 
+pub use census::Census;
 pub use disk::ask_disk;
 use list::{Binding, List, Policy};
 
@@ -146,6 +148,8 @@ pub struct Checkouts<H> {
     list: List,
     runtime: Runtime,
     running: Mutex<BTreeMap<PathBuf, Running>>,
+    /// What was counted last.
+    census: std::sync::Mutex<Census>,
 }
 
 impl<H: Home> Checkouts<H> {
@@ -154,7 +158,8 @@ impl<H: Home> Checkouts<H> {
     /// # Errors
     /// Where the list can't be read.
     pub async fn start(home: H, list: List, runtime: Runtime) -> Result<Self, CheckoutsError> {
-        let checkouts = Self { home: Arc::new(home), list, runtime, running: Mutex::default() };
+        let (running, census) = Default::default();
+        let checkouts = Self { home: Arc::new(home), list, runtime, running, census };
         for binding in checkouts.list.load()? {
             let root = binding.root.clone();
             let running = checkouts.spawn(binding, None, None);
@@ -302,15 +307,15 @@ impl<H: Home> Checkouts<H> {
         self.running.lock().await.values().map(status).collect()
     }
 
-    /// How many there are, and how many of their files hold edits that the cluster hasn't got. While one is being added, none are seen.
+    /// How the checkouts and their files stand. It never waits: while somebody else has the list, it gives the last count.
     #[must_use]
-    pub fn count(&self) -> (usize, usize) {
-        let Ok(running) = self.running.try_lock() else { return (0, 0) };
-        let files = running.values().map(|running| {
-            let status = running.handle.status();
-            status.files.iter().filter(|file| !matches!(file.state, FileState::Synced | FileState::Parked(_))).count()
-        });
-        (running.len(), files.sum())
+    pub fn census(&self) -> Census {
+        let mut census = self.census.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Ok(running) = self.running.try_lock() {
+            *census = Census::default();
+            running.values().for_each(|running| census.count(&running.handle.status()));
+        }
+        *census
     }
 
     /// Deletes what was remembered for checkouts that are removed.

@@ -8,7 +8,7 @@
 //! A node says nothing while nothing happens in the project. Whoever waits for a revision that others made asks for it ([`Link::reach`]).
 
 use std::hash::{BuildHasher, RandomState};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use tokio::runtime::Handle as Runtime;
@@ -24,6 +24,7 @@ use zyflow_api::{ConvertError, MESSAGE_BYTES_MAX};
 use zyflow_machine::id::Revision;
 
 use super::Way;
+use super::breakers::Breakers;
 use super::mirror::Mirror;
 use crate::channel::status_error;
 use crate::client::Client;
@@ -62,6 +63,7 @@ pub(super) struct Link {
     pub(super) mirror: Mirror,
     /// Ends the pause after a break.
     pub(super) call_again: Notify,
+    breakers: Mutex<Breakers>,
     project: String,
     standing: watch::Sender<Standing>,
     wanted: watch::Sender<Revision>,
@@ -74,6 +76,7 @@ impl Link {
         Self {
             mirror: Mirror::default(),
             call_again: Notify::new(),
+            breakers: Mutex::default(),
             project: project.to_owned(),
             standing: watch::Sender::new(away),
             wanted: watch::Sender::new(Revision::default()),
@@ -82,6 +85,10 @@ impl Link {
 
     pub(super) fn standing(&self) -> watch::Receiver<Standing> {
         self.standing.subscribe()
+    }
+
+    pub(super) fn breakers(&self) -> MutexGuard<'_, Breakers> {
+        self.breakers.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Asks to be told as soon as everything up to this revision is here.
@@ -116,7 +123,9 @@ impl Link {
                 ended = self.follow(&client, asked) => ended,
             };
             self.mirror.broke_off();
-            self.tell(&ended);
+            // Before the break is told, so that whoever hears of it can end the pause.
+            let call_again = self.call_again.notified();
+            self.tell(client.address(asked), &ended);
             node = Some(asked + 1);
             if begun.elapsed() > GOOD_AFTER {
                 pause = PAUSE_FIRST;
@@ -124,17 +133,20 @@ impl Link {
             tokio::select! {
                 () = stop.cancelled() => return,
                 () = sleep(part_of(pause)) => pause = (pause * 2).min(PAUSE_MAX),
-                () = self.call_again.notified() => pause = PAUSE_FIRST,
+                () = call_again => pause = PAUSE_FIRST,
             }
+            self.breakers().end_pause();
         }
     }
 
-    fn tell(&self, ended: &ClientError) {
+    fn tell(&self, address: &str, ended: &ClientError) {
         let is_refused = matches!(ended, ClientError::Service { error, .. }
             if matches!(error.code, ErrorCode::NotFound | ErrorCode::Denied));
         if is_refused {
+            self.breakers().answered(address);
             self.standing.send_replace(Standing::Refused(ended.to_string()));
         } else {
+            self.breakers().failed(address);
             self.away(ended.to_string());
         }
     }
@@ -181,6 +193,7 @@ impl Link {
                     let is_all_here = matches!(item, Item::Reached(_));
                     self.mirror.take(item).map_err(|error| ClientError::convert(address, &error))?;
                     if is_all_here {
+                        self.breakers().answered(address);
                         self.standing.send_if_modified(|standing| {
                             std::mem::replace(standing, Standing::Connected) != Standing::Connected
                         });

@@ -1,7 +1,8 @@
-//! How `zyflow` talks to the agent of this machine: the calls about checkouts that a node has too, over a socket of the user's own.
+//! How `zyflow` talks to the agent of this machine: the calls about checkouts and breakers that a node has too, over a socket of the user's own.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::future::ready;
 use std::io;
 use std::path::Path;
 use std::pin::Pin;
@@ -142,6 +143,18 @@ impl Local {
         Ok(answer.map_err(ApiError::from)?)
     }
 
+    /// Of all that a node says of itself, an agent has only breakers.
+    fn own_status(&self) -> v1::NodeStatusResponse {
+        v1::NodeStatusResponse { breakers: self.checkouts.home().breakers(), ..Default::default() }
+    }
+
+    fn reset_breakers(&self) -> v1::ResetBreakersResponse {
+        let home = self.checkouts.home();
+        let breakers = home.breakers();
+        home.reset_breakers();
+        v1::ResetBreakersResponse { breakers }
+    }
+
     async fn handle(&self, path: &str) -> Result<zyflow_checkout::Handle, Status> {
         let handle = self.checkouts.handle(Path::new(path)).await;
         Ok(handle.map_err(|error: CheckoutsError| ApiError::from(error))?)
@@ -186,7 +199,7 @@ where
 
     fn call(&mut self, request: Request<Q>) -> Self::Future {
         let Some(call) = self.0.take() else {
-            return Box::pin(std::future::ready(Err(Status::internal("a call is answered once"))));
+            return Box::pin(ready(Err(Status::internal("a call is answered once"))));
         };
         let answering = call(request.into_inner());
         Box::pin(async move { answering.await.map(Response::new) })
@@ -229,9 +242,15 @@ impl Service<http::Request<Body>> for Local {
             "/zyflow.v1.Admin/CheckoutResume" => answer(|asked| this.resume(asked), request),
             "/zyflow.v1.Admin/CheckoutRescan" => answer(|asked| this.rescan(asked), request),
             "/zyflow.v1.Admin/CheckoutRemove" => answer(|asked| this.remove(asked), request),
+            "/zyflow.v1.Admin/NodeStatus" => {
+                answer(move |_: v1::NodeStatusRequest| ready(Ok(this.own_status())), request)
+            }
+            "/zyflow.v1.Admin/ResetBreakers" => {
+                answer(move |_: v1::ResetBreakersRequest| ready(Ok(this.reset_breakers())), request)
+            }
             _ => {
                 let unknown = Status::from(ApiError::new(ErrorCode::Invalid, "an agent has no such call: ask a node"));
-                Box::pin(std::future::ready(Ok(unknown.into_http())))
+                Box::pin(ready(Ok(unknown.into_http())))
             }
         }
     }

@@ -8,7 +8,7 @@ use crate::error::ClientError;
 use crate::platform::Signals;
 use crate::profile::Profile;
 use clap::{Args, Subcommand};
-use serde_json::json;
+use serde_json::{Value, json};
 use std::io::Write as _;
 use std::path::PathBuf;
 use std::time::Duration;
@@ -30,8 +30,10 @@ const ASK_AGAIN: Duration = Duration::from_millis(50);
 pub(super) enum AgentCommand {
     /// Start the agent now and at every login, as a service of your user.
     Start,
-    /// Show whether the agent runs, and which files aren't synced yet.
+    /// Show whether the agent runs, which files aren't synced yet, and which nodes have failed it.
     Status,
+    /// Have the agent call the nodes again at once, after these have kept failing.
+    ResetBreakers,
     /// Stop the agent until `zyflow agent start`. Your files stay as they are.
     Stop,
     /// Stop the agent for good and remove its service and what it remembers. Your files stay as they are.
@@ -51,6 +53,7 @@ pub(super) async fn run(context: &Context, command: AgentCommand) -> Result<Repo
     match command {
         AgentCommand::Start => start(context).await,
         AgentCommand::Status => status(context).await,
+        AgentCommand::ResetBreakers => reset_breakers(context).await,
         AgentCommand::Stop => stop(context).await,
         AgentCommand::Uninstall => uninstall(context).await,
         AgentCommand::Run(args) => here(context, args).await,
@@ -132,14 +135,19 @@ pub(super) async fn ensure(context: &Context) -> Result<(), Failure> {
     Ok(())
 }
 
+/// The agent of this machine, which has to run.
+async fn required(context: &Context) -> Result<Channel, Failure> {
+    let message = "no agent runs on this machine for this profile: start it with `zyflow agent start`";
+    running(context).await?.ok_or_else(|| Failure::new(Code::Precondition, message))
+}
+
 async fn status(context: &Context) -> Result<Report, Failure> {
-    let Some(channel) = running(context).await? else {
-        let message = "no agent runs on this machine for this profile: start it with `zyflow agent start`";
-        return Err(Failure::new(Code::Precondition, message));
-    };
+    let channel = required(context).await?;
     let request = v1::CheckoutStatusRequest { path: None };
     let status =
         ask(&channel, context.within(), |mut admin| async move { admin.checkout_status(request).await }).await?;
+    let breakers = breakers(context, &channel).await?;
+    let by_node: Value = breakers.iter().map(|breaker| (breaker.service.clone(), breaker.state.clone())).collect();
     let mut items = Vec::new();
     for item in &status.checkouts {
         let Some(found) = &item.checkout else { continue };
@@ -158,10 +166,34 @@ async fn status(context: &Context) -> Result<Report, Failure> {
             "synced": found.synced,
             "unsynced": found.unsynced + found.parked,
             "state": state,
+            "breakers": by_node,
         }));
+    }
+    for v1::Breaker { service: node, state } in &breakers {
+        let advice = match state.as_str() {
+            "closed" => "",
+            _ => ", as the last connection to it failed; `zyflow agent reset-breakers` closes it",
+        };
+        context.remark(&format!("node {node}: the breaker is {state}{advice}"));
     }
     let columns = &["path", "project", "synced", "unsynced", "state"];
     Ok(Output::List { columns, items, revision: None }.into())
+}
+
+/// The breaker of each node. An agent of an older release that still runs knows no such call, and has none.
+async fn breakers(context: &Context, channel: &Channel) -> Result<Vec<v1::Breaker>, ClientError> {
+    let call = |mut admin: AdminClient<Channel>| async move { admin.node_status(v1::NodeStatusRequest {}).await };
+    match ask(channel, context.within(), call).await {
+        Err(error) if error.code() == Code::Invalid => Ok(Vec::new()),
+        answer => answer.map(|status| status.breakers),
+    }
+}
+
+async fn reset_breakers(context: &Context) -> Result<Report, Failure> {
+    let call = |mut admin: AdminClient<Channel>| async move { admin.reset_breakers(v1::ResetBreakersRequest {}).await };
+    let before = ask(&required(context).await?, context.within(), call).await?.breakers;
+    let items = before.iter().map(|was| json!({ "endpoint": was.service, "was": was.state })).collect();
+    Ok(Output::List { columns: &["endpoint", "was"], items, revision: None }.into())
 }
 
 async fn stop(context: &Context) -> Result<Report, Failure> {

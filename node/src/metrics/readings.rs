@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use metrics::{IntoF64, counter, describe_counter, describe_gauge, gauge, with_local_recorder};
 use metrics_exporter_prometheus::PrometheusBuilder;
+use zyflow_checkouts::Census;
 use zyflow_crypto::Validity;
 use zyflow_raft::{Counts, Role, Status};
 
@@ -24,10 +25,8 @@ pub struct Readings {
     pub consensus_delay: Duration,
     /// Free bytes on the log's disk.
     pub disk_free_bytes: u64,
-    /// Checkouts that run here.
-    pub checkouts: usize,
-    /// Files in them that hold edits which the cluster hasn't got.
-    pub files_unsynced: usize,
+    /// The checkouts of this node, and their files.
+    pub census: Census,
     /// 0 where nobody's digest differs from this node's, 1 where somebody's does, 2 where a majority's does.
     pub digest_alarm: u64,
     /// Newest revision whose digest was compared with other nodes'.
@@ -73,6 +72,7 @@ impl Readings {
             }
             self.set_lags();
             self.set_breakers();
+            self.set_checkouts();
             describe_gauge!("zyflow_build_info", "1, with the version of the program");
             gauge!("zyflow_build_info", "version" => env!("CARGO_PKG_VERSION")).set(1.0);
             let process = metrics_process::Collector::default();
@@ -90,6 +90,14 @@ impl Readings {
             for state in Breaker::STATES {
                 gauge!(STATE, "service" => breaker.service, "state" => state).set(bit(state == now));
             }
+        }
+    }
+
+    fn set_checkouts(&self) {
+        const IN_STATE: &str = "zyflow_checkouts_in_state";
+        describe_gauge!(IN_STATE, "Checkouts of this node that are starting, running, paused, stopped or hung");
+        for (state, count) in self.census.by_state() {
+            gauge!(IN_STATE, "state" => state).set(size(count));
         }
     }
 
@@ -129,11 +137,21 @@ impl Readings {
                 self.consensus_delay.as_secs_f64(),
             ),
             ("zyflow_disk_free_bytes", "Free bytes on the log's disk", number(self.disk_free_bytes)),
-            ("zyflow_checkouts", "Checkouts that run on this node", size(self.checkouts)),
+            ("zyflow_checkouts", "Checkouts of this node, in whatever state", size(self.census.checkouts())),
             (
                 "zyflow_files_unsynced",
-                "Files with edits that haven't reached the cluster yet",
-                size(self.files_unsynced),
+                "Files of running checkouts that wait to be sent, to be written, or for a decision",
+                size(self.census.files_unsynced),
+            ),
+            (
+                "zyflow_files_parked",
+                "Files of running checkouts that can't be synced as they are",
+                size(self.census.files_parked),
+            ),
+            (
+                "zyflow_files_behind",
+                "Files of running checkouts that aren't written, because of the write policy or a sparse checkout",
+                size(self.census.files_behind),
             ),
             (
                 "zyflow_digest_alarm",

@@ -6,8 +6,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use rustix::process::Pid;
 use tokio::sync::{Semaphore, oneshot};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use zyflow_api::convert::part;
 use zyflow_api::v1::{self, ErrorCode, sql_value};
 use zyflow_api::{ApiError, MESSAGE_BYTES_MAX};
@@ -27,8 +28,12 @@ const TIME_MAX: Duration = Duration::from_mins(1);
 /// How long it may run where nobody says.
 const TIME_DEFAULT: Duration = Duration::from_secs(10);
 
-/// A script that runs longer than this gives way to everything else on the machine.
+/// A script that has had a processor for this long gives way to everything else on the machine. The time in which it rested for commits doesn't
+/// count, or it would give way twice.
 const LONG_AFTER: Duration = Duration::from_secs(2);
+
+/// How often it is looked whether that is so.
+const LOOK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Its niceness from then on: 3% of a processor that others want too.
 const LONG_NICE: i32 = 15;
@@ -99,7 +104,7 @@ async fn in_turn<T: Send + 'static>(
     let failed = |error: &dyn std::error::Error| {
         ApiError::new(ErrorCode::NodeFailed, format!("the script's thread failed: {error}"))
     };
-    let ((begun, mut thread), (answer, mut done)) = (oneshot::channel(), oneshot::channel());
+    let ((begun, thread), (answer, mut done)) = (oneshot::channel(), oneshot::channel());
     let run = move || {
         // Whoever asked may have gone.
         let _ = begun.send(rustix::thread::gettid());
@@ -109,14 +114,24 @@ async fn in_turn<T: Send + 'static>(
     };
     // Not one of the pool's: a priority that was lowered can't be raised again.
     std::thread::Builder::new().name("sql".to_owned()).spawn(run).map_err(|error| failed(&error))?;
-    if let Ok(result) = timeout(LONG_AFTER, &mut done).await {
-        return result.map_err(|error| failed(&error));
+    let (thread, since) = (thread.await.map_err(|error| failed(&error))?, Instant::now());
+    loop {
+        if let Ok(result) = timeout(LOOK_INTERVAL, &mut done).await {
+            return result.map_err(|error| failed(&error));
+        }
+        if processor_time(thread).unwrap_or_else(|| since.elapsed()) >= LONG_AFTER {
+            break;
+        }
     }
-    if let Ok(thread) = thread.try_recv() {
-        // It may have ended just now.
-        let _ = rustix::process::setpriority_process(Some(thread), LONG_NICE);
-    }
+    // It may have ended just now.
+    let _ = rustix::process::setpriority_process(Some(thread), LONG_NICE);
     done.await.map_err(|error| failed(&error))
+}
+
+/// How long a thread of this process has run; `None` = the system doesn't tell.
+fn processor_time(thread: Pid) -> Option<Duration> {
+    let times = std::fs::read_to_string(format!("/proc/self/task/{}/schedstat", thread.as_raw_nonzero())).ok()?;
+    Some(Duration::from_nanos(times.split(' ').next()?.parse().ok()?))
 }
 
 /// Somebody waits. Dropped with the call, also where that was cancelled.
@@ -170,6 +185,24 @@ mod tests {
     use super::*;
 
     static TURNS: Semaphore = Semaphore::const_new(1);
+
+    #[tokio::test]
+    async fn a_script_keeps_its_priority_until_it_has_had_its_share_however_long_it_rested() {
+        static TURNS: Semaphore = Semaphore::const_new(1);
+        let work = |is_unwanted: &Arc<AtomicBool>| {
+            let thread = rustix::thread::gettid();
+            // As it does for commits.
+            std::thread::sleep(LOOK_INTERVAL * 2);
+            while rustix::process::getpriority_process(Some(thread)) != Ok(LONG_NICE)
+                && !is_unwanted.load(Ordering::Relaxed)
+            {
+                std::hint::spin_loop();
+            }
+            processor_time(thread)
+        };
+        let worked = timeout(TIME_MAX, in_turn(&TURNS, work)).await.expect("it gives way").unwrap().unwrap();
+        assert!(worked >= LONG_AFTER, "it gave way after {worked:?}");
+    }
 
     #[tokio::test]
     async fn a_call_that_is_cancelled_ends_its_script_and_holds_the_turn_until_then() {

@@ -163,8 +163,8 @@ impl TablesView {
         if script.len() > SCRIPT_BYTES_MAX {
             return Err(SqlError::Refused(format!("a script has at most {SCRIPT_BYTES_MAX} bytes: divide it")));
         }
-        let bounds =
-            Bounds::new(limits, is_unwanted).resting(rests::Rests::where_needed(self.shared().applied.subscribe()));
+        let rests = rests::Rests::where_needed(self.shared().applied.subscribe(), limits.time);
+        let bounds = Bounds::new(limits, is_unwanted).resting(rests);
         growth::check(script)?;
         let connection = open()?;
         let guard = Guard::new(&bounds);

@@ -96,7 +96,7 @@ impl Bounds {
 
     /// The same without memory, for what is counted elsewhere.
     pub(super) fn check_time(&self) -> Result<(), SqlError> {
-        self.check_by(|shared, now, _| shared.look_at_time(now))
+        self.check_by(Shared::look_at_time)
     }
 
     fn check_by(&self, look: impl FnOnce(&Shared, Instant, &mut State) -> Option<Over>) -> Result<(), SqlError> {
@@ -115,21 +115,25 @@ impl Bounds {
 }
 
 impl Shared {
-    fn look_at_time(&self, now: Instant) -> Option<Over> {
+    /// Also rests, where that is due.
+    fn look_at_time(&self, now: Instant, state: &mut State) -> Option<Over> {
         if self.is_unwanted.load(Ordering::Relaxed) {
             return Some(Over::Unwanted);
         }
-        (now >= self.deadline).then_some(Over::Time)
-    }
-
-    fn look(&self, now: Instant, state: &mut State) -> Option<Over> {
-        let over = self.look_at_time(now);
-        if over.is_some() {
-            return over;
+        if now >= self.deadline {
+            return Some(Over::Time);
         }
         if let Some(rest) = state.rests.as_mut().and_then(|rests| rests.due(now)) {
             // Nothing is waited for: the time itself is what others get.
             std::thread::sleep(rest);
+        }
+        None
+    }
+
+    fn look(&self, now: Instant, state: &mut State) -> Option<Over> {
+        let over = self.look_at_time(now, state);
+        if over.is_some() {
+            return over;
         }
         if now.saturating_duration_since(state.looked) < MEMORY_LOOK_INTERVAL {
             return None;
