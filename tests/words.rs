@@ -196,8 +196,9 @@ async fn a_debug_bundle_has_warnings_configuration_and_metrics_and_no_word_or_se
     let token = || harness.json(&["auth", "token", "for a bundle"]);
     until("a cluster with rights", || token().is_ok()).await?;
     let token = token()?["token"].as_str().context("a token")?.to_owned();
-    harness.configure(|config| config.replace("[http]\n", "[http]\nrequire_token = true\n")).await?;
     std::fs::write(harness.folder().join("token"), format!("{token}\n"))?;
+    // Only now: a node that is restarted before its new cluster has rights waits for them as after an update.
+    harness.configure(|config| config.replace("[http]\n", "[http]\nrequire_token = true\n")).await?;
 
     let file = harness.file(1, "tasks.md");
     std::fs::write(&file, format!("{}- [{word}] 9.9 text\n", text(&file)))?;
