@@ -37,7 +37,7 @@ pub const FREE_BYTES_MIN: u64 = 1 << 30;
 const ROOM_PER_BUFFER: u64 = 4;
 /// The smallest memtable that is worth having: 64 KiB.
 const WRITE_BUFFER_BYTES_MIN: usize = 64 << 10;
-/// WAL files filled once at the start, so that real writes find files to reuse: the current one and the next.
+/// WAL files filled when a log is new, so that real writes find files to reuse: the current one and the next.
 const WAL_FILES_WARMED: usize = 2;
 /// The queue to the writer thread, in bytes of entries; submitting waits when it is full.
 const QUEUE_BYTES_MAX: usize = 64 << 20;
@@ -57,7 +57,8 @@ pub struct LogConfig {
     pub memory_bytes: usize,
     /// Memory of one memtable and size of one WAL file, in bytes.
     pub write_buffer_bytes: usize,
-    /// Whether opening prepares WAL files for reuse, which writes twice `write_buffer_bytes`. Left out where the disk has little room.
+    /// Whether a log that never had an entry prepares WAL files for reuse, which writes twice `write_buffer_bytes`. Left out where the disk has little
+    /// room. Later starts never do: a cluster may be waiting for them.
     pub warm: bool,
     /// Is told how long each sync took.
     pub sync_time: Histogram,
@@ -205,7 +206,7 @@ impl LogStore {
         let db = Arc::new(rocks::open(&rocks, config.buffer_for(free_bytes(&config.dir)?))?);
         let (mark, view) = recovery::load(&db, &promise, config.memory_bytes)?;
         let mut io = wrap(RocksIo::new(config.dir.clone(), Arc::clone(&db), promises));
-        if config.warm && io.free_bytes()? >= config.warm_bytes_min() {
+        if config.warm && mark.last.is_none() && io.free_bytes()? >= config.warm_bytes_min() {
             rocks::warm(&db, config.write_buffer_bytes, WAL_FILES_WARMED)?;
         }
         let (queue, receiver) = mpsc::channel();

@@ -262,3 +262,24 @@ async fn a_start_with_little_room_takes_none_for_speed() {
     assert!(used >= 8 << 20, "with room WAL files are made beforehand: {used} bytes");
     drop(store);
 }
+
+#[tokio::test]
+async fn a_log_that_was_in_use_starts_without_filling_files() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = init(dir.path());
+    config.write_buffer_bytes = 8 << 20;
+    config.warm = true;
+    let (mut store, _) = open(&config);
+    store.blocking_append(entries(1, 0..20)).await.unwrap();
+    drop(store);
+    let before = written_by_this_thread();
+    let (store, _) = open(&config);
+    let written = written_by_this_thread() - before;
+    assert!(written < 1 << 20, "the others wait while a start writes {written} bytes");
+    assert_eq!(indexes(&store).await.len(), 20);
+}
+
+fn written_by_this_thread() -> u64 {
+    let counts = std::fs::read_to_string("/proc/thread-self/io").unwrap();
+    counts.lines().find_map(|line| line.strip_prefix("wchar: ")).unwrap().parse().unwrap()
+}
