@@ -28,7 +28,8 @@ use zyflow_storage::codec::{self, CodecError};
 use zyflow_storage::snapshot::{SnapshotError, SnapshotStore};
 use zyflow_storage::tables::{self, Position, Tables, TablesError};
 use zyflow_storage::types::{
-    Applied, Entry, EntryPayload, LogId, NodeId, Roster, SnapshotMeta, StoredMembership, TypeConfig,
+    Applied, Entry, EntryPayload, LogId, NodeId, Roster, SnapshotMeta, StoredMembership, TypeConfig, log_id_of,
+    position_of,
 };
 
 use crate::fatal::chain;
@@ -231,15 +232,6 @@ impl Applier {
         let (applied, membership) = self.tables.applied_state().map_err(ApplyError::State)?;
         Ok((applied.map(log_id_of), stored_membership(membership)?))
     }
-}
-
-/// Log ids carry no leader: at most one leads in a term.
-fn position_of(id: LogId) -> Position {
-    Position { term: id.leader_id.term, leader: 0, index: id.index }
-}
-
-fn log_id_of(position: Position) -> LogId {
-    LogId::new_term_index(position.term, position.index)
 }
 
 fn stored_membership(stored: Option<(Position, Vec<u8>)>) -> Result<StoredMembership, ApplyError> {

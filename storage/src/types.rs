@@ -12,6 +12,8 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use crate::tables::Position;
+
 /// The number of a node, unique over the whole life of a cluster and never used again.
 pub type NodeId = u64;
 
@@ -116,6 +118,18 @@ impl Roster {
 pub type SnapshotMeta = openraft::alias::SnapshotMetaOf<TypeConfig>;
 /// The callback of an append.
 pub type AppendDone = openraft::storage::IOFlushed<TypeConfig>;
+
+/// A log id as the tables keep it. It names no leader: at most one leads in a term.
+#[must_use]
+pub fn position_of(id: LogId) -> Position {
+    Position { term: id.leader_id.term, leader: 0, index: id.index }
+}
+
+/// The log id of the entry at that position.
+#[must_use]
+pub fn log_id_of(position: Position) -> LogId {
+    LogId::new_term_index(position.term, position.index)
+}
 
 #[cfg(test)]
 mod tests {

@@ -28,7 +28,7 @@ use crate::layout::{Layout, LayoutError, sync_folder};
 use crate::log::{Identity, LogConfig, LogError, LogStore, READ_BYTES_MAX};
 use crate::snapshot::{SnapshotError, SnapshotStore};
 use crate::tables::{self, Position, Tables, TablesConfig, TablesError};
-use crate::types::{Entry, EntryPayload, LogId, NodeId, NodeInfo, Roster};
+use crate::types::{Entry, EntryPayload, NodeId, NodeInfo, Roster, log_id_of, position_of};
 
 /// What of a data folder the state follows from.
 const PARTS: [&str; 6] = ["IDENTITY", "node.key", "keys", "log", "tables", "snapshots"];
@@ -270,13 +270,4 @@ fn opened(entry: &Entry, roster: &Roster, ring: &KeyRing, lineage: &Lineage) -> 
 
 fn members_of(roster: &Roster) -> BTreeMap<NodeId, NodeInfo> {
     roster.membership.nodes().map(|(id, info)| (*id, info.clone())).collect()
-}
-
-/// Log ids carry no leader: at most one leads in a term.
-fn position_of(id: LogId) -> Position {
-    Position { term: id.leader_id.term, leader: 0, index: id.index }
-}
-
-fn log_id_of(position: Position) -> LogId {
-    LogId::new_term_index(position.term, position.index)
 }
