@@ -80,7 +80,9 @@ impl Handle {
     #[must_use]
     pub fn status(&self) -> CheckoutStatus {
         let mut status = self.status.borrow().clone();
-        status.paused = self.pulse.why_stuck().or(status.paused);
+        if let Some(reason) = self.pulse.why_stuck() {
+            (status.paused, status.is_hung) = (Some(reason), true);
+        }
         status
     }
 

@@ -8,6 +8,11 @@ use zyflow_machine::id::Revision;
 
 use crate::plan::By;
 
+pub(crate) const WRITING_IS_OFF: &str = "the write policy is `off`";
+pub(crate) const NOT_COMMITTED: &str = "has changes that aren't committed, and the write policy is `clean`";
+pub(crate) const LEFT_OUT: &str =
+    "left out of the work tree by `git sparse-checkout`: neither deleted for others nor written here";
+
 /// A checkout, as `zyflow checkout list` shows it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct CheckoutStatus {
@@ -19,6 +24,8 @@ pub struct CheckoutStatus {
     pub is_ready: bool,
     /// Why nothing is read or written at the moment, if so.
     pub paused: Option<String>,
+    /// It is paused because its disk doesn't answer.
+    pub is_hung: bool,
     /// Why it doesn't run, if so: it begins anew by itself.
     pub stopped: Option<String>,
     /// Things that a person should know: polling, refused globs, a project that doesn't exist.
@@ -102,6 +109,14 @@ pub enum FileState {
     DeletionPending,
     /// It is gone together with many others; that spreads only if it is confirmed.
     DeletionHeld,
+}
+
+impl FileState {
+    /// Whether the file isn't written because somebody has chosen so, by a write policy or a sparse checkout.
+    #[must_use]
+    pub fn is_behind_on_purpose(&self) -> bool {
+        matches!(self, Self::Unsynced(reason) | Self::Parked(reason) if [WRITING_IS_OFF, NOT_COMMITTED, LEFT_OUT].contains(&reason.as_str()))
+    }
 }
 
 impl fmt::Display for FileState {

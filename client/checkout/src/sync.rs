@@ -435,6 +435,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             project: self.config.project.clone(),
             is_ready: self.is_ready,
             paused: self.gate.reason().map(str::to_owned),
+            is_hung: false,
             stopped: self.gate.reason().filter(|_| self.gate.is_lost).map(str::to_owned),
             notes,
             offline: self.flights.offline.clone(),

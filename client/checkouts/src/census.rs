@@ -1,19 +1,9 @@
 //! Counts the checkouts of a machine and their files by how they stand, for metrics.
 //!
 //! What somebody has chosen (a pause, another branch, a write policy, a sparse checkout) is counted apart from what has failed, so that an alert
-//! can tell them apart. The engine says which it is only in the words of its reasons; `tests/operations/metrics.rs` and
-//! `tests/operations/isolation.rs` hold those that are looked for here.
+//! can tell them apart.
 
 use zyflow_checkout::{CheckoutStatus, FileState};
-
-/// In the reason of a checkout whose thread is stuck in a call of its disk.
-const HUNG: &str = "waiting for its disk";
-
-/// In the reason of a file that its checkout may not write.
-const WRITE_POLICY: &str = "the write policy is `";
-
-/// In the reason of a file that git leaves out.
-const SPARSE: &str = "`git sparse-checkout`";
 
 /// How many checkouts are in each state. Files are counted in those that run, as the others don't look at theirs.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -57,7 +47,7 @@ impl Census {
 
     pub(crate) fn count(&mut self, status: &CheckoutStatus) {
         match (&status.stopped, &status.paused) {
-            (_, Some(reason)) if reason.contains(HUNG) => self.hung += 1,
+            _ if status.is_hung => self.hung += 1,
             (Some(_), _) => self.stopped += 1,
             (None, Some(_)) => self.paused += 1,
             (None, None) if !status.is_ready => self.starting += 1,
@@ -71,8 +61,7 @@ impl Census {
     fn count_file(&mut self, state: &FileState) {
         match state {
             FileState::Synced => {}
-            FileState::Unsynced(reason) if reason.contains(WRITE_POLICY) => self.files_behind += 1,
-            FileState::Parked(reason) if reason.contains(SPARSE) => self.files_behind += 1,
+            _ if state.is_behind_on_purpose() => self.files_behind += 1,
             FileState::Parked(_) => self.files_parked += 1,
             FileState::Unknown
             | FileState::Syncing

@@ -14,6 +14,7 @@ use crate::config::WritePolicy;
 use crate::path::FilePath;
 use crate::plan::By;
 use crate::scan::Scanned;
+use crate::status::{NOT_COMMITTED, WRITING_IS_OFF};
 use crate::text::KnownText;
 use crate::write::{WriteError, Written};
 
@@ -94,7 +95,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     /// Whether the policy lets us write over what was scanned.
     fn may_write(&mut self, path: &FilePath, scanned: Option<&Scanned>) -> Result<(), String> {
         match self.config.policy {
-            WritePolicy::Off => return Err("the write policy is `off`".to_owned()),
+            WritePolicy::Off => return Err(WRITING_IS_OFF.to_owned()),
             WritePolicy::Always => return Ok(()),
             WritePolicy::Clean => {}
         }
@@ -108,7 +109,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         }
         match git.is_clean(path, &scanned.bytes) {
             Ok(Some(true) | None) => Ok(()),
-            Ok(Some(false)) => Err("has changes that aren't committed, and the write policy is `clean`".to_owned()),
+            Ok(Some(false)) => Err(NOT_COMMITTED.to_owned()),
             Err(error) => Err(error.to_string()),
         }
     }

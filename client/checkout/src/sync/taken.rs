@@ -17,13 +17,10 @@ use crate::cluster::Cluster;
 use crate::git::missing::{Verdict, judge};
 use crate::git::{GitError, LastSeen};
 use crate::path::FilePath;
-use crate::status::FileState;
+use crate::status::{FileState, LEFT_OUT};
 
 /// How long git isn't asked again about a file where it gave no answer: 10 s.
 const ASK_AGAIN: Duration = Duration::from_secs(10);
-
-const LEFT_OUT: &str =
-    "left out of the work tree by `git sparse-checkout`: neither deleted for others nor written here";
 
 /// Who took a file out of the work tree.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
