@@ -297,8 +297,10 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     ) -> Result<Vec<Shown>, Unanswered> {
         let forks = self.git.as_mut().map_or(Ok(Vec::new()), |git| git.forks(from))?;
         let revisions = self.cluster.revisions(change, PULLED_MAX)?;
-        let mut texts: Vec<KnownText> =
-            revisions.into_iter().rev().filter_map(|revision| self.text_at(change, revision)).collect();
+        let mut texts = self.with_searched(path, |rules, searched| {
+            searched.all((change, &revisions), |revision| rules.text_at(change, revision))
+        });
+        texts.reverse();
         let mut first = texts.len();
         for fork in &forks {
             let text = self.git.as_mut().map_or(Ok(None), |git| git.text_at(fork, path, &touched(&self.files)))?;

@@ -445,6 +445,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         if is_moving {
             return file.due_now(now);
         }
+        file.searched.looked();
         if is_agreed_on {
             file.writer.changed = Changed::default();
         }

@@ -23,6 +23,7 @@ use super::Rules;
 use super::file::Changed;
 use super::files::{Files, Mark};
 use super::host::{Clock as _, Disk as _, Host, Repository as _};
+use super::searched::Searched;
 use crate::cluster::{Cluster, ClusterError};
 use crate::git::source::Before;
 use crate::git::{LastSeen, Trace, Traces};
@@ -308,15 +309,22 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             self.text_at(change, revision).filter(|known| known.text() == text)
         } else {
             let revisions = self.cluster.revisions(change, RENDERINGS_MAX)?;
-            let searched = self.files.get_mut(path).map(|file| std::mem::take(&mut file.searched));
-            let mut searched = searched.unwrap_or_default();
-            let found = searched.find((change, &revisions), text, |revision| self.text_at(change, revision));
-            if let Some(file) = self.files.get_mut(path) {
-                file.searched = searched;
-            }
-            found
+            self.with_searched(path, |rules, searched| {
+                searched.find((change, &revisions), text, |revision| rules.text_at(change, revision))
+            })
         };
         Ok(found.map(|text| Shown { text, by: By::Us }))
+    }
+
+    /// Reads past texts of a file, with what earlier looks have read of them.
+    pub(super) fn with_searched<T>(&mut self, path: &FilePath, read: impl FnOnce(&Self, &mut Searched) -> T) -> T {
+        let searched = self.files.get_mut(path).map(|file| std::mem::take(&mut file.searched));
+        let mut searched = searched.unwrap_or_default();
+        let found = read(self, &mut searched);
+        if let Some(file) = self.files.get_mut(path) {
+            file.searched = searched;
+        }
+        found
     }
 
     /// Remembers what the cluster's text of a file was.
