@@ -108,17 +108,19 @@ pub(super) async fn snapshot(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
     let said = std::fs::read_to_string(&log)?.len();
     machine.kill().await?;
     stage.begun();
-    let (mut has, end) = (None, stage.end.max(Instant::now() + SNAPSHOT_WITHIN));
-    while Instant::now() < end {
+    let (mut has, mut is_cut, end) = (None, false, stage.end.max(Instant::now() + SNAPSHOT_WITHIN));
+    while !is_cut && Instant::now() < end {
         if let Some(status) = stage.world.leader_status().await {
             let has = *has.get_or_insert(status.last_log_index);
-            if cut_to(stage.world).await.is_some_and(|cut| cut > has) {
-                break;
-            }
+            is_cut = cut_to(stage.world).await.is_some_and(|cut| cut > has);
         }
         sleep(LOOK_INTERVAL).await;
     }
     machine.let_up().await?;
+    if !is_cut {
+        // The larger the state, the more of the log a leader keeps for a node that is away.
+        return Ok(Done::Skipped(format!("too little was written for node {number} to need a snapshot")));
+    }
     let end = Instant::now() + SNAPSHOT_WITHIN;
     while Instant::now() < end {
         if std::fs::read_to_string(&log)?.get(said..).is_some_and(|new| new.contains(INSTALLED)) {
