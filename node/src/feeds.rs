@@ -5,7 +5,7 @@
 //!                                                                                                     └─▶ bob's
 //! ```
 //! Nothing waits for a follower. One that falls behind the feed is told that something is missing, and reads what has changed from the state
-//! (`services/sync`); the same where a revision is too large for one message, or where a snapshot was installed, which is on no bus.
+//! (`services/sync`); the same where a revision is too large for one message, or where a snapshot was installed or the cluster's level has risen, which are on no bus.
 //!
 //! It runs on a thread of its own: encoding keeps nothing else from its work.
 
@@ -20,6 +20,7 @@ use tokio::sync::{broadcast, watch};
 use tokio::time::Instant;
 use zyflow_api::v1::FollowResponse;
 use zyflow_api::v1::follow_response::{Block, Change as Followed, Item, Records};
+use zyflow_machine::Level;
 use zyflow_machine::event::Fact;
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::record::{Kind, Record};
@@ -113,7 +114,8 @@ impl Feeds {
         let mut applied = self.0.tables.applied();
         let said = *applied.borrow_and_update();
         self.0.said.send_replace(said);
-        let mut heard = Heard { feeds: self.clone(), bus, next: None, said, projects: BTreeMap::new() };
+        let mut heard =
+            Heard { feeds: self.clone(), bus, next: None, said, level: Level::FIRST, projects: BTreeMap::new() };
         let mut quorum_seen = Instant::now();
         let mut listen = tokio::time::interval(LISTEN_INTERVAL);
         loop {
@@ -162,6 +164,8 @@ struct Heard {
     /// Taken from the bus too early.
     next: Option<Arc<Change>>,
     said: Revision,
+    /// The cluster's level, as far as followers were sent to look at it.
+    level: Level,
     /// Of changes the projects that they are in, as far as it was asked for.
     projects: BTreeMap<RecordId, RecordId>,
 }
@@ -193,6 +197,10 @@ impl Heard {
                     self.said = applied;
                 }
             }
+        }
+        let level = self.feeds.0.tables.level();
+        if std::mem::replace(&mut self.level, level) != level {
+            self.missing();
         }
         self.feeds.0.said.send_replace(self.said);
     }
@@ -305,5 +313,38 @@ pub(crate) fn add(records: &mut Records, id: RecordId, stored: &Stored) -> usize
             bytes
         }
         _ => 0,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::timeout;
+    use zyflow_machine::outcome::Outcome;
+
+    use super::*;
+    use crate::lone::{LoneNode, PATIENCE};
+
+    /// An agent that doesn't hear of it goes on with the commands of the first level, and these give a pasted task a new id.
+    #[tokio::test]
+    async fn followers_begin_again_when_the_level_rises() {
+        let node = LoneNode::start().await;
+        let feeds = Feeds::new(node.consensus.clone(), node.tables.clone());
+        let (_stop, stopped) = watch::channel(false);
+        let (running, runtime) = (feeds.clone(), tokio::runtime::Handle::current());
+        tokio::task::spawn_blocking(move || runtime.block_on(running.run(stopped)));
+        let until_said = async |revision: Revision| {
+            timeout(PATIENCE, feeds.said().wait_for(|said| *said >= revision)).await.unwrap().unwrap();
+        };
+        let (made, project) = node.project("web").await;
+        until_said(made).await;
+        let mut feed = feeds.of(project);
+
+        let raised = node.consensus.raise_level(Level::NEWEST, Instant::now() + PATIENCE).await.unwrap();
+        let Outcome::Accepted { revision, .. } = raised else { panic!("not accepted: {raised:?}") };
+        until_said(revision).await;
+        assert!(matches!(feed.try_recv(), Ok(Piece::Missing)));
+
+        until_said(node.project("shop").await.0).await;
+        assert!(matches!(feed.try_recv(), Err(TryRecvError::Empty)), "once is enough");
     }
 }

@@ -23,6 +23,8 @@ pub mod http;
 mod invitations;
 pub mod joining;
 pub mod keys;
+#[cfg(test)]
+mod lone;
 pub mod metrics;
 pub mod options;
 mod replay;
