@@ -68,7 +68,8 @@ pub trait Cluster: Send + Sync + 'static {
     /// The document of a change at a revision, or at the newest one applied here; `None` = the change is unknown there.
     ///
     /// # Errors
-    /// When the local state can't be read, or no longer at that revision.
+    /// [`ClusterError::Read`] when the local state can't be read, or that revision isn't kept. [`ClusterError::Unavailable`] when a node
+    /// had to be asked and gave no answer: that says nothing about the revision.
     fn document(&self, change: RecordId, at: Option<Revision>) -> Result<Option<ClusterDocument>, ClusterError>;
 
     /// The runtime fields of the live tasks of a change, at the newest revision applied here.

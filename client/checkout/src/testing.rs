@@ -153,12 +153,15 @@ pub(crate) enum Fault {
 
 type Interference = Box<dyn FnOnce(&mut Ledger) + Send>;
 
+#[expect(clippy::struct_excessive_bools, reason = "each fault comes and goes by itself")]
 #[derive(Default)]
 struct Behaviour {
     is_lagging: bool,
     is_unavailable: bool,
     faults: Vec<Fault>,
     loses_answers: bool,
+    loses_past: bool,
+    past_reads: usize,
     before_next: Option<Interference>,
     proposals: usize,
     sessions: usize,
@@ -224,6 +227,16 @@ impl Node {
     /// Every answer gets lost, or none any more.
     pub(crate) fn lose_answers(&self, is_lost: bool) {
         self.behaviour.lock().unwrap().loses_answers = is_lost;
+    }
+
+    /// Questions about past texts get no answer, as those of an agent that has just lost its connection; or they get one again.
+    pub(crate) fn lose_past(&self, is_lost: bool) {
+        self.behaviour.lock().unwrap().loses_past = is_lost;
+    }
+
+    /// How often a past text was asked for.
+    pub(crate) fn past_reads(&self) -> usize {
+        self.behaviour.lock().unwrap().past_reads
     }
 
     /// Something that happens right before the next file's proposal is applied.
@@ -323,6 +336,13 @@ impl Cluster for Node {
     }
 
     fn document(&self, change: RecordId, at: Option<Revision>) -> Result<Option<ClusterDocument>, ClusterError> {
+        if at.is_some() {
+            let mut behaviour = self.behaviour.lock().unwrap();
+            behaviour.past_reads += 1;
+            if behaviour.loses_past {
+                return Err(ClusterError::Unavailable("no connection".to_owned()));
+            }
+        }
         let at = at.unwrap_or(*self.applied.borrow());
         Ok(self.ledger().document(change, at))
     }

@@ -4,7 +4,6 @@
 //! restore), are asked for: its own thread waits for them, for a moment at most.
 
 use std::collections::BTreeMap;
-use std::error::Error;
 use std::sync::{Arc, mpsc};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -61,8 +60,11 @@ impl AgentCluster {
             let _ = tx.send(asking.await);
         });
         match rx.recv_timeout(PAST_TIMEOUT + Duration::from_secs(1)) {
-            Ok(answer) => answer.map_err(|error| unavailable(&error)),
-            Err(error) => Err(ClusterError::Read(Box::<dyn Error + Send + Sync>::from(error.to_string()))),
+            Ok(Ok(answer)) => Ok(answer),
+            // The node doesn't keep that revision, so asking again won't help.
+            Ok(Err(error)) if error.code() == Code::Revision => Err(ClusterError::Read(Box::new(error))),
+            Ok(Err(error)) => Err(unavailable(&error)),
+            Err(error) => Err(ClusterError::Unavailable(error.to_string())),
         }
     }
 }

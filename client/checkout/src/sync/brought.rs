@@ -299,7 +299,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         let revisions = self.cluster.revisions(change, PULLED_MAX)?;
         let mut texts = self.with_searched(path, |rules, searched| {
             searched.all((change, &revisions), |revision| rules.text_at(change, revision))
-        });
+        })?;
         texts.reverse();
         let mut first = texts.len();
         for fork in &forks {
@@ -364,9 +364,10 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         }
         let shown = self.files.get(path).map(|file| file.record.shown.as_slice()).unwrap_or_default();
         let revisions = self.cluster.revisions(change, CONVERTED_MAX)?;
-        let shown = shown.iter().rev().map(|shown| shown.text.clone());
-        let candidates: Vec<KnownText> =
-            shown.chain(revisions.into_iter().filter_map(|revision| self.text_at(change, revision))).collect();
+        let mut candidates: Vec<KnownText> = shown.iter().rev().map(|shown| shown.text.clone()).collect();
+        for revision in revisions {
+            candidates.extend(self.text_at(change, revision)?);
+        }
         let Some(git) = &mut self.git else { return Ok(None) };
         let is_content = conversion == Conversion::Content;
         let stored = if is_content { Some(git.stored_as(path, &scanned.bytes)?) } else { None };

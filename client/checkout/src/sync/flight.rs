@@ -12,6 +12,7 @@ use zyflow_spec::{Known, align, parse_known};
 
 use super::Rules;
 use super::host::{Clock as _, Host, Memory as _};
+use super::searched::Past;
 use crate::base::Flight;
 use crate::cluster::{Cluster, ClusterError};
 use crate::path::FilePath;
@@ -315,11 +316,12 @@ impl<C: Cluster, H: Host> Rules<C, H> {
                 return;
             }
             None => match self.aligned(change, revision, flight.text.as_deref().unwrap_or_default()) {
-                Ok(text) => text,
-                Err(reason) => {
-                    tracing::error!(path = path.as_str(), reason, "an accepted text is merged anew");
+                Ok(Some(text)) => text,
+                Ok(None) => {
+                    tracing::error!(path = path.as_str(), %revision, "an accepted text is merged anew");
                     return self.dropped(path, Some(revision), now);
                 }
+                Err(error) => return self.retry(path, error.to_string(), now),
             },
         };
         // Whatever is listed here may be newer than the answer: by then the change may be gone again, and another at the path.
@@ -342,16 +344,13 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         self.save(path, now);
     }
 
-    /// The ids of a text that was accepted, by aligning it with the document that it led to.
-    fn aligned(&self, change: RecordId, revision: Revision, text: &str) -> Result<KnownText, String> {
-        let document = self.cluster.document(change, Some(revision)).map_err(|error| error.to_string())?;
-        let document = document.ok_or_else(|| format!("change {change} is unknown at revision {revision}"))?;
+    /// The ids of a text that was accepted, by aligning it with the document that it led to; `None` = that is another text, or isn't kept.
+    fn aligned(&self, change: RecordId, revision: Revision, text: &str) -> Past {
+        let Some(document) = self.text_at(change, revision)? else { return Ok(None) };
         let parsed = parse_known(text, &document.blocks);
         let ids = align(&document.blocks, &parsed);
         let blocks = ids.into_iter().zip(parsed.blocks).map(|(id, block)| Some(Known { id: id?, block }));
-        let blocks: Option<Vec<_>> = blocks.collect();
-        let blocks = blocks.ok_or_else(|| format!("the text differs from the document at revision {revision}"))?;
-        Ok(KnownText { revision, blocks })
+        Ok(blocks.collect::<Option<_>>().map(|blocks| KnownText { revision, blocks }))
     }
 
     /// Nothing is agreed on from here on. A rollback may have brought the change back before this was heard: with the old text still agreed

@@ -23,7 +23,7 @@ use super::Rules;
 use super::file::Changed;
 use super::files::{Files, Mark};
 use super::host::{Clock as _, Disk as _, Host, Repository as _};
-use super::searched::Searched;
+use super::searched::{Past, Searched};
 use crate::cluster::{Cluster, ClusterError};
 use crate::git::source::Before;
 use crate::git::{LastSeen, Trace, Traces};
@@ -286,10 +286,15 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         }
     }
 
-    pub(super) fn text_at(&self, change: RecordId, revision: Revision) -> Option<KnownText> {
-        // One that the cluster doesn't keep any more is none that can be built on.
-        let document = self.cluster.document(change, Some(revision)).ok().flatten()?;
-        (!document.deleted).then_some(KnownText { revision, blocks: document.blocks })
+    /// The text of a change at a revision. A cluster that doesn't answer may well have it, so that is an error.
+    pub(super) fn text_at(&self, change: RecordId, revision: Revision) -> Past {
+        let document = match self.cluster.document(change, Some(revision)) {
+            Ok(document) => document.filter(|document| !document.deleted),
+            Err(error @ ClusterError::Unavailable(_)) => return Err(error),
+            // One that the cluster doesn't keep any more is none that can be built on.
+            Err(ClusterError::Read(_)) => None,
+        };
+        Ok(document.map(|document| KnownText { revision, blocks: document.blocks }))
     }
 
     /// `text` as the cluster had it once: among the shown texts, those that this run has seen, or those that the cluster still
@@ -306,12 +311,12 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         }
         let seen = file.renderings.get(blake3::hash(text.as_bytes()).as_bytes()).copied();
         let found = if let Some(revision) = seen {
-            self.text_at(change, revision).filter(|known| known.text() == text)
+            self.text_at(change, revision)?.filter(|known| known.text() == text)
         } else {
             let revisions = self.cluster.revisions(change, RENDERINGS_MAX)?;
             self.with_searched(path, |rules, searched| {
                 searched.find((change, &revisions), text, |revision| rules.text_at(change, revision))
-            })
+            })?
         };
         Ok(found.map(|text| Shown { text, by: By::Us }))
     }

@@ -4,10 +4,15 @@
 //! overtaken by the next one, and so keep the file from being synced for as long as somebody works with git.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 
 use zyflow_machine::id::{RecordId, Revision};
 
+use crate::cluster::ClusterError;
 use crate::text::KnownText;
+
+/// A past text; `None` = the cluster doesn't keep it any more.
+pub(super) type Past = Result<Option<KnownText>, ClusterError>;
 
 #[derive(Debug, Default)]
 pub(super) struct Searched {
@@ -23,34 +28,39 @@ impl Searched {
         &mut self,
         (change, revisions): (RecordId, &[Revision]),
         text: &str,
-        mut read: impl FnMut(Revision) -> Option<KnownText>,
-    ) -> Option<KnownText> {
+        mut read: impl FnMut(Revision) -> Past,
+    ) -> Past {
         self.digests.retain(|(of, revision), _| *of == change && revisions.contains(revision));
         let wanted = blake3::hash(text.as_bytes());
-        revisions.iter().find_map(|revision| {
+        for revision in revisions {
             if self.digests.get(&(change, *revision)).is_some_and(|digest| *digest != wanted) {
-                return None;
+                continue;
             }
-            let known = read(*revision)?;
+            let Some(known) = read(*revision)? else { continue };
             let digest = blake3::hash(known.text().as_bytes());
             self.digests.insert((change, *revision), digest);
-            (digest == wanted).then_some(known)
-        })
+            if digest == wanted {
+                return Ok(Some(known));
+            }
+        }
+        Ok(None)
     }
 
-    /// The texts of these `revisions` of a change, in their order. None is `read` that the last call had too.
+    /// The texts of these `revisions` of a change, in their order. None is `read` that an earlier call has got, even one that failed.
     pub(super) fn all(
         &mut self,
         (change, revisions): (RecordId, &[Revision]),
-        mut read: impl FnMut(Revision) -> Option<KnownText>,
-    ) -> Vec<KnownText> {
-        let mut had = std::mem::take(&mut self.texts);
-        let text_of = |revision: &Revision| {
-            let text = had.remove(&(change, *revision)).or_else(|| read(*revision))?;
-            self.texts.insert((change, *revision), text.clone());
-            Some(text)
-        };
-        revisions.iter().filter_map(text_of).collect()
+        mut read: impl FnMut(Revision) -> Past,
+    ) -> Result<Vec<KnownText>, ClusterError> {
+        self.texts.retain(|(of, revision), _| *of == change && revisions.contains(revision));
+        for revision in revisions {
+            if let Entry::Vacant(place) = self.texts.entry((change, *revision))
+                && let Some(text) = read(*revision)?
+            {
+                place.insert(text);
+            }
+        }
+        Ok(revisions.iter().filter_map(|revision| self.texts.get(&(change, *revision))).cloned().collect())
     }
 
     /// A look wasn't overtaken, so its texts needn't take memory any more.
@@ -73,9 +83,10 @@ mod tests {
             let found = searched.find((RecordId::ROOT, &revisions), text, |revision| {
                 read.push(revision.0);
                 let blocks = parse(&format!("text {revision}")).blocks.into_iter();
-                Some(KnownText { revision, blocks: blocks.map(|block| Known { id: RecordId::ROOT, block }).collect() })
+                let blocks = blocks.map(|block| Known { id: RecordId::ROOT, block }).collect();
+                Ok(Some(KnownText { revision, blocks }))
             });
-            (found.map(|known| known.revision.0), read)
+            (found.unwrap().map(|known| known.revision.0), read)
         };
         assert_eq!(find(&[3, 2, 1], "mine"), (None, vec![3, 2, 1]));
         assert_eq!(find(&[4, 3, 2], "mine too"), (None, vec![4]));
@@ -88,9 +99,9 @@ mod tests {
             let (revisions, mut read): (Vec<_>, _) = (revisions.iter().copied().map(Revision).collect(), Vec::new());
             let texts = searched.all((RecordId::ROOT, &revisions), |revision| {
                 read.push(revision.0);
-                Some(KnownText { revision, blocks: Vec::new() })
+                Ok(Some(KnownText { revision, blocks: Vec::new() }))
             });
-            assert!(texts.iter().map(|text| text.revision).eq(revisions));
+            assert!(texts.unwrap().iter().map(|text| text.revision).eq(revisions));
             read
         };
         let mut searched = Searched::default();
@@ -98,5 +109,22 @@ mod tests {
         assert_eq!(all(&mut searched, &[4, 3, 2]), [4]);
         searched.looked();
         assert_eq!(all(&mut searched, &[4, 3]), [4, 3]);
+    }
+
+    /// Each question of an agent without a connection takes seconds.
+    #[test]
+    fn the_first_question_without_an_answer_ends_a_search_and_what_was_read_stays() {
+        let (mut searched, revisions) = (Searched::default(), [3, 2, 1].map(Revision));
+        let mut asked = Vec::new();
+        for _ in 0..2 {
+            let mut read = |revision: Revision| {
+                asked.push(revision.0);
+                let known = KnownText { revision, blocks: Vec::new() };
+                if revision.0 == 3 { Ok(Some(known)) } else { Err(ClusterError::Unavailable("away".to_owned())) }
+            };
+            assert!(searched.find((RecordId::ROOT, &revisions), "mine", &mut read).is_err());
+            assert!(searched.all((RecordId::ROOT, &revisions), &mut read).is_err());
+        }
+        assert_eq!(asked, [3, 2, 3, 2, 2, 2]);
     }
 }

@@ -28,16 +28,8 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         let mut restores = self.cluster.undone()?;
         restores.sort_by_key(|undone| std::cmp::Reverse(undone.at));
         let Some(undone) = restores.into_iter().find(|undone| touches(&file.record, *undone)) else { return Ok(true) };
-        let at_cut = match file.record.change {
-            // Where that isn't kept any more, the file is one that was never agreed on: lines of either side stay.
-            Some(change) => self.cluster.document(change, Some(undone.cut)).unwrap_or_else(|error| {
-                tracing::warn!(path = path.as_str(), %error, "the text before the restore can't be read");
-                None
-            }),
-            None => None,
-        };
-        let at_cut = at_cut.filter(|document| !document.deleted);
-        let at_cut = at_cut.map(|document| KnownText { revision: undone.cut, blocks: document.blocks });
+        // Where that isn't kept any more, the file is one that was never agreed on: lines of either side stay.
+        let at_cut = file.record.change.map_or(Ok(None), |change| self.text_at(change, undone.cut))?;
         tracing::info!(path = path.as_str(), cut = %undone.cut, is_known = at_cut.is_some(), "the base was undone by a restore");
         let Some(file) = self.files.get_mut(path) else { return Ok(true) };
         go_back(&mut file.record, undone, at_cut);

@@ -128,6 +128,38 @@ fn an_older_text_that_git_puts_back_undoes_nothing() {
     });
 }
 
+/// An agent asks a node for past texts. One that it can't get now isn't one that the cluster never had.
+#[test]
+fn an_older_text_that_git_puts_back_waits_while_the_past_cannot_be_read() {
+    run(async {
+        let node = one();
+        let (bench, running) = committed(&node, WritePolicy::Always).await;
+        let mut text = TWO_TICKED.to_owned();
+        for number in 0..=crate::plan::SHOWN_STORED_MAX {
+            text.push_str(&format!("- [ ] 3.{number} line {number}\n"));
+            set(&node, &text);
+            bench.holds(&text).await;
+        }
+        // After a restart the checkout doesn't remember the text of HEAD.
+        running.looked_at().await;
+        running.stop().await;
+        let running = bench.start();
+        running.synced().await;
+        let (proposals, reads) = (node.proposals(), node.past_reads());
+        node.lose_past(true);
+        bench.git(&["checkout", "-q", "--", PATH]);
+        until(|| "a past text is asked for".to_owned(), || node.past_reads() > reads).await;
+        running.looked_at().await;
+        assert_eq!((cluster_text(&node), node.proposals()), (text.clone(), proposals));
+        running.says(PATH, "no connection").await;
+        node.lose_past(false);
+        bench.holds(&text).await;
+        running.synced().await;
+        assert_eq!((cluster_text(&node), node.proposals()), (text, proposals));
+        running.stop().await;
+    });
+}
+
 /// What coding agents do: one command changes the file, and the next one is git's. Whoever wrote the line that goes, its deletion is an edit. The
 /// checkout is paused meanwhile, so that it sees all of it at once.
 #[test]

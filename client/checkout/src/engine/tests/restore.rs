@@ -120,6 +120,31 @@ fn edits_on_both_sides_of_a_restore_are_united() {
     });
 }
 
+/// Without the text at the cut, a line that was deleted since would come back. So an agent that can't get that text now waits for it.
+#[test]
+fn a_deletion_after_the_backup_holds_where_the_past_cannot_be_read_at_first() {
+    run(async {
+        let scene = Scene::new(1);
+        let (node, bench) = (&scene.nodes[0], &scene.benches[0]);
+        bench.write(THREE);
+        let running = scene.start();
+        scene.all_hold(PATH, THREE).await;
+        let backup = scene.backup();
+        bench.write(TWO);
+        scene.all_hold(PATH, TWO).await;
+        scene.stop(running).await;
+        scene.restore(backup);
+        node.lose_past(true);
+        let reads = node.past_reads();
+        let running = scene.start();
+        until(|| "the text at the cut is asked for".to_owned(), || node.past_reads() > reads).await;
+        node.lose_past(false);
+        running[0].synced().await;
+        assert_eq!((bench.read().as_str(), cluster_text(node).as_str()), (TWO, TWO));
+        scene.stop(running).await;
+    });
+}
+
 /// A checkout that stands where the backup does just follows; one whose file was put back to an older text by hand brings nothing back.
 #[test]
 fn a_base_from_before_the_cut_stays_what_it_is() {
