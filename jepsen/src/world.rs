@@ -372,6 +372,11 @@ impl World {
         }
     }
 
+    /// A client of the administrator that stays with a node that answers.
+    pub(crate) fn client(&self) -> Client {
+        self.client.clone()
+    }
+
     /// What the leader says of itself.
     pub(crate) async fn leader_status(&self) -> Option<v1::NodeStatusResponse> {
         let statuses = self.client.node_statuses(STATUS_WITHIN).await;

@@ -4,6 +4,9 @@ use std::time::Duration;
 
 use anyhow::Context;
 use tokio::time::{Instant, sleep};
+use zyflow_client::Session;
+use zyflow_machine::command::{Body, TaskField};
+use zyflow_machine::id::RecordId;
 
 use super::{Done, Place, Stage};
 use crate::world::machine::Machine;
@@ -23,6 +26,13 @@ const STARTS_WITHIN: Duration = Duration::from_secs(20);
 
 /// Between two looks at something that is awaited.
 const LOOK_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Entries that are added to the log between two looks, and the bytes of each: at most 400 entries and 3 MB a second.
+const BALLAST_ENTRIES: usize = 100;
+const BALLAST_BYTES: usize = 8 << 10;
+
+/// How long one of them may take.
+const BALLAST_WITHIN: Duration = Duration::from_secs(2);
 
 /// A node goes for good, and an empty one takes its place.
 pub(super) async fn replace(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
@@ -109,16 +119,18 @@ pub(super) async fn snapshot(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
     machine.kill().await?;
     stage.begun();
     let (mut has, mut is_cut, end) = (None, false, stage.end.max(Instant::now() + SNAPSHOT_WITHIN));
+    let ballast = Session::new(stage.world.client(), "jepsen", 0);
     while !is_cut && Instant::now() < end {
         if let Some(status) = stage.world.leader_status().await {
             let has = *has.get_or_insert(status.last_log_index);
             is_cut = cut_to(stage.world).await.is_some_and(|cut| cut > has);
         }
-        sleep(LOOK_INTERVAL).await;
+        let pause = sleep(LOOK_INTERVAL);
+        lengthen_log(&ballast).await;
+        pause.await;
     }
     machine.let_up().await?;
     if !is_cut {
-        // The larger the state, the more of the log a leader keeps for a node that is away.
         return Ok(Done::Skipped(format!("too little was written for node {number} to need a snapshot")));
     }
     let end = Instant::now() + SNAPSHOT_WITHIN;
@@ -129,6 +141,19 @@ pub(super) async fn snapshot(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
         sleep(LOOK_INTERVAL).await;
     }
     Ok(Done::Skipped(format!("node {number} came back without a snapshot")))
+}
+
+/// Makes the log longer and the state no larger, by commands that are rejected. A leader keeps its log for a node that is away as long as that is
+/// much shorter than a snapshot, and by the workloads alone the snapshot grows faster.
+async fn lengthen_log(session: &Session) {
+    for _ in 0..BALLAST_ENTRIES {
+        let fields = vec![TaskField::Note(".".repeat(BALLAST_BYTES))];
+        let body = Body::SetTask { task: RecordId::ROOT, expected: None, fields, mark: None };
+        if session.propose(body, BALLAST_WITHIN).await.is_err() {
+            // Another fault is in the way.
+            return;
+        }
+    }
 }
 
 /// Up to which entry the leader has cut its log, as far as it says so.
