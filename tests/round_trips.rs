@@ -1,29 +1,35 @@
-//! How often a command waits for a cluster that is far away: seen by the time that it takes through a link with a long round trip.
+//! How often a command waits for a cluster that is far away: counted by a link with a long round trip.
 
-use std::path::PathBuf;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 use zyflow_client::Profile;
 use zyflow_tests::plans::LOOK_INTERVAL;
 use zyflow_tests::plenty::NOW;
 use zyflow_tests::{Harness, WITHIN, check, until, zyflow};
 
-/// From one end of the link to the other.
+/// From one end of the link to the other: long enough that what is sent without waiting for an answer is on its way before one comes.
 const ONE_WAY: Duration = Duration::from_millis(100);
 
-/// Round trips that a command may take more than one that asks a single question.
-const MORE_MAX: f64 = 1.7;
+/// How often the link was crossed, one crossing after the other, by the longest chain of messages that has reached one of its ends.
+type Crossings = Arc<AtomicU32>;
 
-/// Carries what comes, late.
-async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin + Send + 'static) {
-    let (tx, mut rx) = mpsc::unbounded_channel::<(tokio::time::Instant, Vec<u8>)>();
+/// Carries what comes, late. It has crossed once more than all that its sender had heard.
+async fn carry(
+    (mut from, sender): (impl AsyncRead + Unpin, Crossings),
+    (mut to, receiver): (impl AsyncWrite + Unpin + Send + 'static, Crossings),
+) {
+    let (tx, mut rx) = mpsc::unbounded_channel::<(Instant, u32, Vec<u8>)>();
     tokio::spawn(async move {
-        while let Some((due, bytes)) = rx.recv().await {
+        while let Some((due, crossings, bytes)) = rx.recv().await {
             tokio::time::sleep_until(due).await;
+            receiver.fetch_max(crossings, Ordering::SeqCst);
             if to.write_all(&bytes).await.is_err() {
                 return;
             }
@@ -31,26 +37,29 @@ async fn carry(mut from: impl AsyncRead + Unpin, mut to: impl AsyncWrite + Unpin
     });
     let mut bytes = vec![0; 64 << 10];
     while let Ok(read @ 1..) = from.read(&mut bytes).await {
-        drop(tx.send((tokio::time::Instant::now() + ONE_WAY, bytes[..read].to_vec())));
+        drop(tx.send((Instant::now() + ONE_WAY, sender.load(Ordering::SeqCst) + 1, bytes[..read].to_vec())));
     }
 }
 
-/// A profile whose only endpoint is the first node, far away.
-async fn far(harness: &Harness) -> anyhow::Result<PathBuf> {
+/// Runs a command against the first node, far away, and counts the round trips that it has waited for, those of its connection included.
+async fn round_trips(harness: &Harness, args: &[&str]) -> anyhow::Result<u32> {
     let mut profile = Profile::load(&harness.cluster.layout().profile_of(1))?;
     let listener = TcpListener::bind("127.0.0.1:0").await?;
     let address = std::mem::replace(&mut profile.endpoints, vec![listener.local_addr()?.to_string()]).remove(0);
+    let (at_command, at_node) = (Crossings::default(), Crossings::default());
+    let heard = Arc::clone(&at_command);
     tokio::spawn(async move {
         while let Ok((near, _)) = listener.accept().await {
             let Ok(node) = TcpStream::connect(&address).await else { return };
             let ((near_read, near_write), (node_read, node_write)) = (near.into_split(), node.into_split());
-            tokio::spawn(carry(near_read, node_write));
-            tokio::spawn(carry(node_read, near_write));
+            tokio::spawn(carry((near_read, Arc::clone(&at_command)), (node_write, Arc::clone(&at_node))));
+            tokio::spawn(carry((node_read, Arc::clone(&at_node)), (near_write, Arc::clone(&at_command))));
         }
     });
-    let path = harness.folder().join("far.toml");
-    std::fs::write(&path, toml::to_string(&profile)?)?;
-    Ok(path)
+    let far = harness.folder().join("far.toml");
+    std::fs::write(&far, toml::to_string(&profile)?)?;
+    check(&zyflow(Some(&far), args)?, 0, &[]);
+    Ok(heard.load(Ordering::SeqCst) / 2)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 3)]
@@ -58,24 +67,17 @@ async fn a_tick_by_number_takes_two_round_trips() -> anyhow::Result<()> {
     let harness = Harness::start(1).await?;
     let numbered = || harness.zyflow(&["task", "list"]).is_ok_and(|said| said.out.contains("1.1"));
     until("the tasks of the demo", numbered).await?;
-    let far = far(&harness).await?;
-    let timed = |args: &[&str]| {
-        let begun = Instant::now();
-        let said = zyflow(Some(&far), args)?;
-        check(&said, 0, &[]);
-        anyhow::Ok(begun.elapsed().as_secs_f64() / (2.0 * ONE_WAY.as_secs_f64()))
-    };
-    // The connection is part of both.
-    let one = timed(&["project", "list"])?;
-    let all = [
-        ("a tick", timed(&["task", "set", "add-login#1.1", "--status", "done"])?),
-        ("a note", timed(&["task", "set", "add-login#1.2", "--note", "soon"])?),
-        ("a release", timed(&["task", "release", "add-login#1.2"])? - 1.0),
-        ("a claim", timed(&["task", "claim", "add-login#1.2"])? - 1.0),
-    ];
-    println!("one question takes {one:.1} round trips with its connection; others take {all:?}");
-    for (what, trips) in all {
-        ensure!(trips - one < MORE_MAX, "{what} takes {trips:.1} round trips, one question {one:.1}");
+    let connection = round_trips(&harness, &["project", "list"]).await? - 1;
+    for (args, most) in [
+        (&["task", "set", "add-login#1.1", "--status", "done"][..], 2),
+        (&["task", "set", "add-login#1.2", "--note", "soon"], 2),
+        (&["task", "release", "add-login#1.2"], 3),
+        (&["task", "claim", "add-login#1.2"], 3),
+    ] {
+        let trips = round_trips(&harness, args).await? - connection;
+        println!("{args:?} takes {trips} round trips, and its connection {connection}");
+        // It has to look the task up before it can propose.
+        ensure!((2..=most).contains(&trips), "{args:?} takes {trips} round trips, and may take {most}");
     }
     let said = harness.zyflow(&["task", "show", "add-login#1.1"])?;
     check(&said, 0, &["done"]);
