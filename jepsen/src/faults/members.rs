@@ -156,12 +156,12 @@ async fn lengthen_log(session: &Session) {
     }
 }
 
-/// Up to which entry the leader has cut its log, as far as it says so.
+/// Up to which entry the leader had cut its log when it last began to cut more. What it begins with may be put off until the node is back.
 async fn cut_to(world: &World) -> Option<u64> {
     let leader = world.machine(world.leader().await?).ok()?;
     let said = std::fs::read_to_string(leader.log()).ok()?;
     let line = said.lines().rev().find(|line| line.contains(CUT))?;
-    serde_json::from_str::<serde_json::Value>(line).ok()?["to"].as_u64()
+    serde_json::from_str::<serde_json::Value>(line).ok()?["from"].as_u64()
 }
 
 /// A new data key, which all nodes then have in their key file.
