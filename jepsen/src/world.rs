@@ -491,7 +491,7 @@ impl World {
     async fn until(&self, what: &str, mut is_done: impl AsyncFnMut() -> bool) -> anyhow::Result<()> {
         let end = Instant::now() + READY_WITHIN;
         while !is_done().await {
-            ensure!(Instant::now() < end, "{} s went by without {what}: {}", READY_WITHIN.as_secs(), self.last_words());
+            ensure!(Instant::now() < end, "waited {} s for {what}: {}", READY_WITHIN.as_secs(), self.last_words());
             sleep(LOOK_INTERVAL).await;
         }
         Ok(())

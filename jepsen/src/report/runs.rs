@@ -26,7 +26,7 @@ pub(crate) struct Run {
 impl Runs {
     /// The page, as it lies in `dir`.
     pub(crate) fn page(&self, dir: &Path) -> String {
-        let mut page = head(self.title) + "<table><thead><tr>";
+        let mut page = head(self.title) + "<table class=\"runs\"><thead><tr>";
         // Writing to a string can't fail.
         for column in self.columns {
             let _ = write!(page, "<th>{}", escaped(column));
