@@ -34,6 +34,9 @@ const LOCATE_WITHIN_MIN: Duration = Duration::from_mins(1);
 /// So much of a digest tells people whether two are the same.
 const DIGEST_CHARS: usize = 12;
 
+/// What stands for the row where every node that answers differs.
+const NO_REFERENCE: &str = "not found: no node is sound enough to compare with";
+
 #[derive(Debug, Args)]
 pub(super) struct VerifyArgs {
     /// Also recompute each node's digest from its SQLite database.
@@ -107,7 +110,7 @@ fn judge(answers: &[Result<v1::VerifyResponse, ClientError>]) -> Vec<Verdict> {
         let Ok(answer) = answer else { return Verdict::Unknown };
         let is_whole = answer.stored.as_ref().is_none_or(|stored| stored.matches);
         let is_same = is_whole && Some(answer.digest.as_slice()) == digest_of_most;
-        if is_same { Verdict::Same } else { Verdict::Differs(String::new()) }
+        if is_same { Verdict::Same } else { Verdict::Differs(NO_REFERENCE.to_owned()) }
     };
     answers.iter().map(verdict).collect()
 }
@@ -197,6 +200,13 @@ mod tests {
         assert_eq!(most(&[b"a", b"b", b"b"]), Some(b"b".as_slice()));
         assert_eq!(most(&[b"b", b"a"]), Some(b"a".as_slice()));
         assert_eq!(most(&[]), None);
+    }
+
+    #[test]
+    fn where_all_nodes_are_damaged_it_says_why_no_row_is_named() {
+        let stored = Some(v1::StoredDigest { matches: false, ..Default::default() });
+        let damaged = Ok(v1::VerifyResponse { stored, ..Default::default() });
+        assert_eq!(judge(&[damaged]), [Verdict::Differs(NO_REFERENCE.to_owned())]);
     }
 
     #[test]
