@@ -10,7 +10,8 @@ use anyhow::{Context, ensure};
 use tokio::time::timeout;
 use zyflow_client::Profile;
 use zyflow_client::agent::{Followed, Standing};
-use zyflow_tests::{Harness, Said, WITHIN, binary, check, said, text, until};
+use zyflow_tests::plenty::NOW;
+use zyflow_tests::{Harness, Said, WITHIN, binary, check, git, said, text, until};
 
 /// How often a quiet moment is tried for.
 const TRIES: usize = 5;
@@ -155,6 +156,35 @@ async fn a_laptop_syncs_without_being_a_node() -> anyhow::Result<()> {
     ensure!(text(&ann.file(CHANGE)) == left && !ann.home.join(".local/state/zyflow/dev").exists());
     harness.cluster.stop().await?;
     Ok(())
+}
+
+/// A checkout looks for a pulled text among the past ones. Those that no node keeps aren't waited for.
+#[tokio::test]
+async fn a_pull_arrives_where_the_history_is_not_kept() -> anyhow::Result<()> {
+    let harness = Harness::start(1).await?;
+    let mut ann = Laptop::of(&harness, "ann")?;
+    git(&ann.files, &["init", "-qb", "main"])?;
+    ann.start().await?;
+    check(&ann.bind()?, 0, &["agent"]);
+    let on_node = harness.file(1, CHANGE);
+    until("the file", || !text(&ann.file(CHANGE)).is_empty()).await?;
+    for line in ["- [ ] 7.1 First on the node\n", "- [ ] 7.2 Then once more\n"] {
+        edited(&on_node, |text| text + line)?;
+        until(line, || text(&ann.file(CHANGE)).contains(line)).await?;
+    }
+    let newest = harness.cluster.client().revision(NOW).await?;
+    check(&harness.zyflow(&["--yes", "retention", "compact", &newest.to_string()])?, 0, &[]);
+
+    git(&ann.files, &["add", CHANGE])?;
+    git(&ann.files, &["commit", "-qm", "plan"])?;
+    git(&ann.home, &["clone", "-q", "app", "other"])?;
+    let other = ann.home.join("other");
+    edited(&other.join(CHANGE), |text| text + "- [ ] 7.3 Came by git\n")?;
+    git(&other, &["commit", "-qam", "more"])?;
+    git(&ann.files, &["pull", "-q", "--ff-only", "../other", "main"])?;
+    until("the pulled line", || text(&on_node).contains("7.3 Came by git")).await?;
+    ann.stop()?;
+    Ok(harness.cluster.stop().await?)
 }
 
 #[tokio::test]

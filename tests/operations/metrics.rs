@@ -1,10 +1,7 @@
 //! What `/metrics` of a real node says: of checkouts and files in each state, and of saves, conflicts, errors and the cache.
 
-use std::path::Path;
-use std::process::Command;
-
 use anyhow::Context;
-use zyflow_tests::{check, said, text, until};
+use zyflow_tests::{check, git, text, until};
 
 use super::{LOGIN, bind, metric, start, until_has, until_metrics};
 
@@ -13,13 +10,6 @@ const PAUSED: &str = r#"zyflow_checkouts_in_state{state="paused"}"#;
 const UNSYNCED: &str = "zyflow_files_unsynced";
 const PARKED: &str = "zyflow_files_parked";
 const BEHIND: &str = "zyflow_files_behind";
-
-fn git(folder: &Path, args: &[&str]) -> anyhow::Result<()> {
-    let mut git = Command::new("git");
-    git.current_dir(folder).args(["-c", "user.name=Ann", "-c", "user.email=ann@example.org"]).args(args);
-    check(&said(&git.output()?)?, 0, &[]);
-    Ok(())
-}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_somebody_chose_is_counted_apart_from_what_has_failed() -> anyhow::Result<()> {

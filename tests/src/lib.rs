@@ -158,6 +158,18 @@ pub fn said(output: &Output) -> anyhow::Result<Said> {
     })
 }
 
+/// Runs git in a folder, without the settings of whoever runs the tests.
+///
+/// # Errors
+/// Where it fails.
+pub fn git(folder: &Path, args: &[&str]) -> anyhow::Result<()> {
+    let mut git = Command::new("git");
+    git.current_dir(folder).args(["-c", "user.name=Ann", "-c", "user.email=ann@example.org"]).args(args);
+    let said = said(&git.env("GIT_CONFIG_GLOBAL", "/dev/null").output()?)?;
+    ensure!(said.code == 0, "git {args:?}: {}", said.err);
+    Ok(())
+}
+
 /// That it ended with this code and said these words.
 ///
 /// # Panics
