@@ -105,11 +105,12 @@ enum Verdict {
 }
 
 fn judge(answers: &[Result<v1::VerifyResponse, ClientError>]) -> Vec<Verdict> {
-    let digest_of_most = most_common(answers.iter().flatten().map(|answer| answer.digest.as_slice()));
+    let is_whole = |answer: &v1::VerifyResponse| answer.stored.as_ref().is_none_or(|stored| stored.matches);
+    let whole = answers.iter().flatten().filter(|answer| is_whole(answer));
+    let digest_of_most = most_common(whole.map(|answer| answer.digest.as_slice()));
     let verdict = |answer: &Result<v1::VerifyResponse, ClientError>| {
         let Ok(answer) = answer else { return Verdict::Unknown };
-        let is_whole = answer.stored.as_ref().is_none_or(|stored| stored.matches);
-        let is_same = is_whole && Some(answer.digest.as_slice()) == digest_of_most;
+        let is_same = is_whole(answer) && Some(answer.digest.as_slice()) == digest_of_most;
         if is_same { Verdict::Same } else { Verdict::Differs(NO_REFERENCE.to_owned()) }
     };
     answers.iter().map(verdict).collect()
@@ -207,6 +208,16 @@ mod tests {
         let stored = Some(v1::StoredDigest { matches: false, ..Default::default() });
         let damaged = Ok(v1::VerifyResponse { stored, ..Default::default() });
         assert_eq!(judge(&[damaged]), [Verdict::Differs(NO_REFERENCE.to_owned())]);
+    }
+
+    #[test]
+    fn a_damaged_node_does_not_outvote_a_sound_one() {
+        let answer = |digest: &[u8], matches| {
+            let stored = Some(v1::StoredDigest { matches, ..Default::default() });
+            Ok(v1::VerifyResponse { digest: digest.to_vec(), stored, ..Default::default() })
+        };
+        let verdicts = judge(&[answer(b"a", false), answer(b"b", true)]);
+        assert!(matches!(verdicts[..], [Verdict::Differs(_), Verdict::Same]), "{verdicts:?}");
     }
 
     #[test]
