@@ -17,10 +17,10 @@ use zyflow_tests::{Harness, WITHIN, check, until, zyflow};
 /// From one end of the link to the other: long enough that what is sent without waiting for an answer is on its way before one comes.
 const ONE_WAY: Duration = Duration::from_millis(100);
 
-/// How often the link was crossed, one crossing after the other, by the longest chain of messages that has reached one of its ends.
+/// A logical clock at one end of the link: the length of the longest chain of messages that has arrived there.
 type Crossings = Arc<AtomicU32>;
 
-/// Carries what comes, late. It has crossed once more than all that its sender had heard.
+/// Forwards bytes with a delay, and stamps them with the sender's clock plus one.
 async fn carry(
     (mut from, sender): (impl AsyncRead + Unpin, Crossings),
     (mut to, receiver): (impl AsyncWrite + Unpin + Send + 'static, Crossings),

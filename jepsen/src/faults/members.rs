@@ -156,7 +156,7 @@ async fn lengthen_log(session: &Session) {
     }
 }
 
-/// Up to which entry the leader had cut its log when it last began to cut more. What it begins with may be put off until the node is back.
+/// Up to which entry the leader's log is known to be cut. This reads where its last cut began, because that cut itself may still be pending.
 async fn cut_to(world: &World) -> Option<u64> {
     let leader = world.machine(world.leader().await?).ok()?;
     let said = std::fs::read_to_string(leader.log()).ok()?;

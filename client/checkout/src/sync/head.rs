@@ -286,7 +286,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         }
     }
 
-    /// The text of a change at a revision. A cluster that doesn't answer may well have it, so that is an error.
+    /// The text of a change at a revision. No answer from the cluster is an error, not `None`: the text may still exist.
     pub(super) fn text_at(&self, change: RecordId, revision: Revision) -> Past {
         let document = match self.cluster.document(change, Some(revision)) {
             Ok(document) => document.filter(|document| !document.deleted),

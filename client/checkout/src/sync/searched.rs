@@ -46,7 +46,7 @@ impl Searched {
         Ok(None)
     }
 
-    /// The texts of these `revisions` of a change, in their order. None is `read` that an earlier call has got, even one that failed.
+    /// The texts of these `revisions` of a change, in their order. Texts that an earlier call got are reused, even if that call then failed.
     pub(super) fn all(
         &mut self,
         (change, revisions): (RecordId, &[Revision]),
