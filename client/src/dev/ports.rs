@@ -19,10 +19,8 @@ static LOOKED_AT: Mutex<u16> = Mutex::new(0);
 ///
 /// # Errors
 /// Where there are fewer.
-#[expect(clippy::missing_panics_doc, reason = "a remainder of a u16 is one")]
 pub fn free_ports(count: usize) -> Result<Vec<u16>, DevError> {
-    // Two processes that look at once begin elsewhere: by the process id.
-    let offset = u16::try_from(std::process::id() % u32::from(COUNT)).expect("invariant: the remainder of a u16");
+    let offset = offset_of(std::process::id());
     let mut looked_at = LOOKED_AT.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
     let mut ports = Vec::with_capacity(count);
     for _ in 0..COUNT {
@@ -38,9 +36,25 @@ pub fn free_ports(count: usize) -> Result<Vec<u16>, DevError> {
     Err(DevError::Ports(count))
 }
 
+/// Where a process begins to look. Two that are started together have ids next to each other, and look before either listens.
+fn offset_of(process: u32) -> u16 {
+    // About `COUNT` over the square of the golden ratio, so that no small difference of ids gives a small one here.
+    const STRIDE: u32 = 4_583;
+    let count = u32::from(COUNT);
+    u16::try_from(process % count * STRIDE % count).expect("invariant: the remainder of a u16")
+}
+
 #[cfg(test)]
 mod tests {
-    use super::free_ports;
+    use super::{COUNT, free_ports, offset_of};
+
+    #[test]
+    fn processes_that_are_started_together_look_far_apart() {
+        for later in 1..=50 {
+            let apart = offset_of(70_000).abs_diff(offset_of(70_000 + later));
+            assert!(apart.min(COUNT - apart) >= 100, "{apart} ports apart, {later} processes later");
+        }
+    }
 
     #[test]
     fn no_port_is_given_twice_though_nobody_listens_on_it() {
