@@ -68,7 +68,11 @@ pub fn wall_clock_ms() -> u64 {
 }
 
 fn read_error(error: TablesError) -> ClusterError {
-    ClusterError::Read(Box::new(error))
+    if matches!(error, TablesError::Compacted { .. } | TablesError::Undone { .. }) {
+        ClusterError::NotKept(error.to_string())
+    } else {
+        ClusterError::Read(Box::new(error))
+    }
 }
 
 impl Cluster for NodeCluster {

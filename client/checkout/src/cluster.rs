@@ -68,8 +68,8 @@ pub trait Cluster: Send + Sync + 'static {
     /// The document of a change at a revision, or at the newest one applied here; `None` = the change is unknown there.
     ///
     /// # Errors
-    /// [`ClusterError::Read`] when the local state can't be read, or that revision isn't kept. [`ClusterError::Unavailable`] when a node
-    /// had to be asked and gave no answer: that says nothing about the revision.
+    /// [`ClusterError::NotKept`] when that revision isn't kept. The others say nothing about the revision: the local state can't be read, or a
+    /// node had to be asked and gave no answer.
     fn document(&self, change: RecordId, at: Option<Revision>) -> Result<Option<ClusterDocument>, ClusterError>;
 
     /// The runtime fields of the live tasks of a change, at the newest revision applied here.
@@ -156,7 +156,7 @@ pub struct ClusterDocument {
     pub blocks: Vec<Known<RecordId>>,
 }
 
-/// Why the cluster gave no answer. Always worth another try later.
+/// Why the cluster gave no answer. Worth another try later, but for [`ClusterError::NotKept`].
 #[derive(Debug, thiserror::Error)]
 pub enum ClusterError {
     /// No answer in time or no quorum: the request may or may not have happened.
@@ -165,4 +165,7 @@ pub enum ClusterError {
     /// The local state couldn't be read.
     #[error("the local state can't be read")]
     Read(#[source] Box<dyn StdError + Send + Sync>),
+    /// The revision that was asked for lies behind the horizon, or was undone by a restore.
+    #[error("{0}")]
+    NotKept(String),
 }

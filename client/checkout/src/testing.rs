@@ -153,14 +153,13 @@ pub(crate) enum Fault {
 
 type Interference = Box<dyn FnOnce(&mut Ledger) + Send>;
 
-#[expect(clippy::struct_excessive_bools, reason = "each fault comes and goes by itself")]
 #[derive(Default)]
 struct Behaviour {
     is_lagging: bool,
     is_unavailable: bool,
     faults: Vec<Fault>,
     loses_answers: bool,
-    loses_past: bool,
+    past_error: Option<fn() -> ClusterError>,
     past_reads: usize,
     before_next: Option<Interference>,
     proposals: usize,
@@ -231,7 +230,13 @@ impl Node {
 
     /// Questions about past texts get no answer, as those of an agent that has just lost its connection; or they get one again.
     pub(crate) fn lose_past(&self, is_lost: bool) {
-        self.behaviour.lock().unwrap().loses_past = is_lost;
+        self.behaviour.lock().unwrap().past_error =
+            if is_lost { Some(|| ClusterError::Unavailable("no connection".to_owned())) } else { None };
+    }
+
+    /// Past texts can't be read, as on a node that is out of file handles, until [`Self::lose_past`] says otherwise.
+    pub(crate) fn fail_to_read_past(&self) {
+        self.behaviour.lock().unwrap().past_error = Some(|| ClusterError::Read("too many open files".into()));
     }
 
     /// How often a past text was asked for.
@@ -339,8 +344,8 @@ impl Cluster for Node {
         if at.is_some() {
             let mut behaviour = self.behaviour.lock().unwrap();
             behaviour.past_reads += 1;
-            if behaviour.loses_past {
-                return Err(ClusterError::Unavailable("no connection".to_owned()));
+            if let Some(error) = behaviour.past_error {
+                return Err(error());
             }
         }
         let at = at.unwrap_or(*self.applied.borrow());

@@ -62,7 +62,7 @@ impl AgentCluster {
         match rx.recv_timeout(PAST_TIMEOUT + Duration::from_secs(1)) {
             Ok(Ok(answer)) => Ok(answer),
             // The node doesn't keep that revision, so asking again won't help.
-            Ok(Err(error)) if error.code() == Code::Revision => Err(ClusterError::Read(Box::new(error))),
+            Ok(Err(error)) if error.code() == Code::Revision => Err(ClusterError::NotKept(error.to_string())),
             Ok(Err(error)) => Err(unavailable(&error)),
             Err(error) => Err(ClusterError::Unavailable(error.to_string())),
         }

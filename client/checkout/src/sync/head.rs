@@ -290,9 +290,11 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     pub(super) fn text_at(&self, change: RecordId, revision: Revision) -> Past {
         let document = match self.cluster.document(change, Some(revision)) {
             Ok(document) => document.filter(|document| !document.deleted),
-            Err(error @ ClusterError::Unavailable(_)) => return Err(error),
-            // One that the cluster doesn't keep any more is none that can be built on.
-            Err(ClusterError::Read(_)) => None,
+            Err(error @ (ClusterError::Unavailable(_) | ClusterError::Read(_))) => return Err(error),
+            Err(ClusterError::NotKept(reason)) => {
+                tracing::debug!(%change, reason, "a past text can't be built on");
+                None
+            }
         };
         Ok(document.map(|document| KnownText { revision, blocks: document.blocks }))
     }

@@ -30,7 +30,11 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         let Some(undone) = restores.into_iter().find(|undone| touches(&file.record, *undone)) else { return Ok(true) };
         // Where that isn't kept any more, the file is one that was never agreed on: lines of either side stay.
         let at_cut = file.record.change.map_or(Ok(None), |change| self.text_at(change, undone.cut))?;
-        tracing::info!(path = path.as_str(), cut = %undone.cut, is_known = at_cut.is_some(), "the base was undone by a restore");
+        if at_cut.is_some() {
+            tracing::info!(path = path.as_str(), cut = %undone.cut, "the base was undone by a restore");
+        } else {
+            tracing::warn!(path = path.as_str(), cut = %undone.cut, "a restore undid the base, and the cluster has no text from before: lines of both sides stay");
+        }
         let Some(file) = self.files.get_mut(path) else { return Ok(true) };
         go_back(&mut file.record, undone, at_cut);
         Ok(self.save(path, now))

@@ -123,6 +123,16 @@ fn edits_on_both_sides_of_a_restore_are_united() {
 /// Without the text at the cut, a line that was deleted since would come back. So an agent that can't get that text now waits for it.
 #[test]
 fn a_deletion_after_the_backup_holds_where_the_past_cannot_be_read_at_first() {
+    a_deletion_after_the_backup_holds(|node| node.lose_past(true));
+}
+
+/// So does a node that can't read it now.
+#[test]
+fn a_deletion_after_the_backup_holds_where_reading_the_past_fails_at_first() {
+    a_deletion_after_the_backup_holds(Node::fail_to_read_past);
+}
+
+fn a_deletion_after_the_backup_holds(hinder: fn(&Node)) {
     run(async {
         let scene = Scene::new(1);
         let (node, bench) = (&scene.nodes[0], &scene.benches[0]);
@@ -134,7 +144,7 @@ fn a_deletion_after_the_backup_holds_where_the_past_cannot_be_read_at_first() {
         scene.all_hold(PATH, TWO).await;
         scene.stop(running).await;
         scene.restore(backup);
-        node.lose_past(true);
+        hinder(node);
         let reads = node.past_reads();
         let running = scene.start();
         until(|| "the text at the cut is asked for".to_owned(), || node.past_reads() > reads).await;
