@@ -10,7 +10,7 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, UNIX_EPOCH};
 
-use cap_fs_ext::{FollowSymlinks, MetadataExt as _, OpenOptionsFollowExt as _, OpenOptionsSyncExt as _};
+use cap_fs_ext::{DirExt as _, FollowSymlinks, MetadataExt as _, OpenOptionsFollowExt as _, OpenOptionsSyncExt as _};
 use cap_std::fs::{Dir, File, FileType, Metadata, OpenOptions};
 
 use crate::path::{FilePath, TEMPORARY_PREFIX};
@@ -169,12 +169,15 @@ impl Root {
         Ok((Folder { dir }, made))
     }
 
-    /// Opens the folder of a synced file.
+    /// Finds the folder of a synced file, to look at what lies in it; it can't be synced. Unlike opening, that doesn't wake the thread that watches
+    /// each folder on the way.
     ///
     /// # Errors
     /// As [`Root::folder`].
     pub fn folder_of(&self, path: &FilePath) -> io::Result<Folder> {
-        self.folder(path.split().0)
+        let mut parts = path.split().0.split('/').filter(|part| !part.is_empty());
+        let first = parts.next().map_or_else(|| self.dir.try_clone(), |part| self.dir.open_dir_nofollow(part))?;
+        Ok(Folder { dir: parts.try_fold(first, |dir, part| dir.open_dir_nofollow(part))? })
     }
 }
 
