@@ -39,12 +39,16 @@ use crate::config::millis;
 /// less than anybody wants to wait for a half-dead peer.
 const APPEND_ANSWER_DEADLINE: Duration = Duration::from_secs(3);
 
-/// How long news of a commit alone waits for entries to go with. openraft sends it as soon as a majority has an entry; beside a lone
-/// client that is a wake-up and an answer more on every follower, just before the next entry comes. Followers apply so much later.
+/// How long news of a commit alone waits for entries to go with, for each request with entries that has followed the one before closely. openraft
+/// sends it as soon as a majority has an entry; under load that is a wake-up and an answer more on every follower, just before the next entry comes.
+/// Followers apply so much later. A single save is applied everywhere at once.
 const COMMIT_HELD: Duration = Duration::from_millis(1);
 
-/// It waits only where the last entries came within this time of those before. A single save is applied everywhere at once.
-const BUSY_GAP: Duration = Duration::from_millis(5);
+/// And how long at most.
+const COMMIT_HELD_MAX: Duration = Duration::from_millis(6);
+
+/// Entries follow each other closely within this time.
+const BUSY_GAP: Duration = Duration::from_millis(10);
 
 /// How long heartbeats for reads share one stream. The next one passes the peer's gate anew, and goes to its newest address.
 const BEATS_SHARED: Duration = Duration::from_millis(100);
@@ -411,21 +415,22 @@ fn held<S>(requests: S) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> 
 where
     S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
 {
-    let begin = (requests.fuse(), None::<Instant>, false);
-    let together = futures::stream::unfold(begin, |(mut requests, mut entries_at, mut is_busy)| async move {
+    let begin = (requests.fuse(), None::<Instant>, Duration::ZERO);
+    let together = futures::stream::unfold(begin, |(mut requests, mut entries_at, mut hold)| async move {
         let mut taken = vec![requests.next().await?];
         if taken[0].entries.is_empty() {
             let next =
-                if is_busy { timeout(COMMIT_HELD, requests.next()).await.ok() } else { requests.next().now_or_never() };
+                if hold.is_zero() { requests.next().now_or_never() } else { timeout(hold, requests.next()).await.ok() };
             if let Some(next) = next.flatten() {
                 taken.retain(|news| news.prev_log_id != next.prev_log_id);
                 taken.push(next);
             }
         }
         if taken.iter().any(|request| !request.entries.is_empty()) {
-            is_busy = entries_at.replace(Instant::now()).is_some_and(|before| before.elapsed() < BUSY_GAP);
+            let is_busy = entries_at.replace(Instant::now()).is_some_and(|before| before.elapsed() < BUSY_GAP);
+            hold = if is_busy { (hold + COMMIT_HELD).min(COMMIT_HELD_MAX) } else { Duration::ZERO };
         }
-        Some((taken, (requests, entries_at, is_busy)))
+        Some((taken, (requests, entries_at, hold)))
     });
     together.flat_map(futures::stream::iter)
 }
@@ -520,7 +525,7 @@ mod tests {
     use openraft::raft::AppendEntriesRequest;
     use zyflow_storage::types::{Entry, EntryPayload, LogId, TypeConfig, Vote};
 
-    use super::held;
+    use super::{COMMIT_HELD, COMMIT_HELD_MAX, held};
 
     const WITHIN: std::time::Duration = std::time::Duration::from_secs(10);
 
@@ -547,6 +552,17 @@ mod tests {
     async fn news_of_a_single_write_does_not_wait() {
         let quiet = futures::stream::iter([request(1, false), request(2, true)]).chain(futures::stream::pending());
         assert_eq!(held(quiet).take(2).count().now_or_never(), Some(2));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn news_waits_longer_as_more_entries_have_followed_each_other_closely() {
+        for (entries, expected) in [(2, COMMIT_HELD), (4, 3 * COMMIT_HELD), (40, COMMIT_HELD_MAX)] {
+            let sent = (0..=entries).map(|nth| request(nth, nth == entries));
+            let begun = tokio::time::Instant::now();
+            let quiet = futures::stream::iter(sent).chain(futures::stream::pending());
+            held(quiet).any(async |request| request.entries.is_empty()).await;
+            assert_eq!(begun.elapsed(), expected, "after {entries} entries");
+        }
     }
 
     #[tokio::test]
