@@ -26,7 +26,7 @@ use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::record::{Kind, Record};
 use zyflow_machine::view::{Stored, View};
 use zyflow_raft::{Consensus, Role};
-use zyflow_storage::tables::{Change, Row, Tables};
+use zyflow_storage::tables::{Outline, Recorded, Row, Tables};
 
 use crate::metrics::Metrics;
 
@@ -160,9 +160,9 @@ impl Feeds {
 /// Where the feeds stand.
 struct Heard {
     feeds: Feeds,
-    bus: broadcast::Receiver<Arc<Change>>,
+    bus: broadcast::Receiver<Arc<Recorded>>,
     /// Taken from the bus too early.
-    next: Option<Arc<Change>>,
+    next: Option<Arc<Recorded>>,
     said: Revision,
     /// The cluster's level, as far as followers were sent to look at it.
     level: Level,
@@ -175,20 +175,20 @@ impl Heard {
     fn up_to(&mut self, applied: Revision) {
         while self.said < applied {
             match self.next.take().map_or_else(|| self.bus.try_recv(), Ok) {
-                Ok(change) if change.revision <= self.said => {}
+                Ok(change) if change.revision() <= self.said => {}
                 // After a snapshot: not before it counts as applied, so that whoever begins now has it in the state.
-                Ok(change) if change.revision > applied => {
+                Ok(change) if change.revision() > applied => {
                     self.next = Some(change);
                     self.missing();
                     self.said = applied;
                 }
                 Ok(change) => {
                     self.count_conflicts(&change);
-                    if change.revision.0 != self.said.0 + 1 {
+                    if change.revision().0 != self.said.0 + 1 {
                         self.missing();
                     }
                     self.hear(&change);
-                    self.said = change.revision;
+                    self.said = change.revision();
                 }
                 // Seen by the revisions that are left out.
                 Err(TryRecvError::Lagged(_)) => {}
@@ -206,9 +206,10 @@ impl Heard {
     }
 
     /// The leader counts for all, so that the sum over the nodes is the number of conflicts.
-    fn count_conflicts(&self, change: &Change) {
-        for row in change.rows.iter().filter(|row| matches!(row.fact, Fact::ConflictRecorded(_))) {
-            if let Some(Record::Conflict(conflict)) = &row.stored.record
+    fn count_conflicts(&self, change: &Recorded) {
+        for (at, _) in change.outlines().iter().enumerate().filter(|(_, row)| row.kind == Kind::Conflict) {
+            let row = change.row(at);
+            if let (Fact::ConflictRecorded(_), Some(Record::Conflict(conflict))) = (&row.fact, &row.stored.record)
                 && self.feeds.0.consensus.status().role == Role::Leader
             {
                 Metrics::count_conflict(conflict);
@@ -223,32 +224,32 @@ impl Heard {
         }
     }
 
-    fn hear(&mut self, change: &Change) {
+    fn hear(&mut self, change: &Recorded) {
         let open: Vec<(RecordId, broadcast::Sender<Piece>)> =
             self.feeds.open().iter().map(|(project, feed)| (*project, feed.clone())).collect();
-        if open.is_empty() || change.rows.is_empty() {
+        if open.is_empty() {
             return;
         }
-        let mut rows: BTreeMap<RecordId, Vec<&Row>> = BTreeMap::new();
-        for row in &change.rows {
+        let mut rows: BTreeMap<RecordId, Vec<usize>> = BTreeMap::new();
+        for (at, row) in change.outlines().iter().enumerate() {
             if let Some(project) = self.project_of(row) {
-                rows.entry(project).or_default().push(row);
+                rows.entry(project).or_default().push(at);
             }
         }
         for (project, feed) in open {
             if let Some(rows) = rows.get(&project) {
-                let _ = feed.send(piece(change.revision, rows));
+                let _ = feed.send(piece(change.revision(), rows.iter().map(|at| change.row(*at))));
             }
         }
     }
 
     /// The project that a row is in, if a checkout looks at it at all.
-    fn project_of(&mut self, row: &Row) -> Option<RecordId> {
-        match row.stored.kind {
+    fn project_of(&mut self, row: &Outline) -> Option<RecordId> {
+        match row.kind {
             Kind::Project => Some(row.id),
-            Kind::Change => Some(row.stored.parent),
+            Kind::Change => Some(row.parent),
             Kind::Block => {
-                let change = row.stored.parent;
+                let change = row.parent;
                 if let Some(project) = self.projects.get(&change) {
                     return Some(*project);
                 }
@@ -265,7 +266,7 @@ impl Heard {
     }
 }
 
-fn piece(revision: Revision, rows: &[&Row]) -> Piece {
+fn piece(revision: Revision, rows: impl Iterator<Item = Arc<Row>>) -> Piece {
     let mut records = Records { revision: revision.0, ..Records::default() };
     let mut bytes = 0;
     for row in rows {

@@ -10,10 +10,9 @@ use std::sync::Arc;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::sync::{broadcast, watch};
 use zyflow_checkout::Touched;
-use zyflow_machine::event::Fact;
 use zyflow_machine::id::{ClusterTime, RecordId, Revision};
 use zyflow_machine::record::Kind;
-use zyflow_storage::tables::{Change, Row, Tables};
+use zyflow_storage::tables::{Outline, Recorded, Tables};
 
 /// Revisions whose touched changes are remembered; a checkout that is further behind looks at every document.
 const TOUCHED_REVISIONS_MAX: usize = 4_096;
@@ -23,7 +22,7 @@ type Entry = (Revision, ClusterTime, BTreeMap<RecordId, bool>);
 
 /// See the module.
 pub(crate) struct TouchedLog {
-    bus: broadcast::Receiver<Arc<Change>>,
+    bus: broadcast::Receiver<Arc<Recorded>>,
     applied: watch::Receiver<Revision>,
     /// Everything after this revision is known.
     from: Revision,
@@ -40,7 +39,7 @@ impl TouchedLog {
         Self::heard(bus, tables.applied())
     }
 
-    fn heard(bus: broadcast::Receiver<Arc<Change>>, applied: watch::Receiver<Revision>) -> Self {
+    fn heard(bus: broadcast::Receiver<Arc<Recorded>>, applied: watch::Receiver<Revision>) -> Self {
         let from = *applied.borrow();
         Self { bus, applied, from, up_to: from, entries: VecDeque::new() }
     }
@@ -88,23 +87,23 @@ impl TouchedLog {
         }
     }
 
-    fn hear(&mut self, change: &Change) {
-        if change.revision <= self.up_to {
+    fn hear(&mut self, change: &Recorded) {
+        if change.revision() <= self.up_to {
             return;
         }
-        let before = Revision(change.revision.0 - 1);
+        let before = Revision(change.revision().0 - 1);
         if before != self.up_to {
             self.begin_anew(before);
         }
-        self.up_to = change.revision;
+        self.up_to = change.revision();
         let mut touched = BTreeMap::new();
-        for row in &change.rows {
+        for row in change.outlines() {
             if let Some(id) = touched_by(row) {
-                *touched.entry(id).or_insert(false) |= !row.fact.is_runtime_only();
+                *touched.entry(id).or_insert(false) |= !row.is_runtime_only;
             }
         }
-        if let Some(row) = change.rows.first().filter(|_| !touched.is_empty()) {
-            self.entries.push_back((change.revision, row.provenance.time, touched));
+        if let Some(time) = change.time().filter(|_| !touched.is_empty()) {
+            self.entries.push_back((change.revision(), time, touched));
         }
     }
 
@@ -116,13 +115,11 @@ impl TouchedLog {
 }
 
 /// What a checkout has to look at for this event.
-fn touched_by(row: &Row) -> Option<RecordId> {
-    match row.stored.kind {
+fn touched_by(row: &Outline) -> Option<RecordId> {
+    match row.kind {
         // A change that was moved, or is there again, is a matter of the project's list.
-        Kind::Change if matches!(row.fact, Fact::ChangeMoved { .. } | Fact::ChangeRestored { .. }) => {
-            Some(row.stored.parent)
-        }
-        Kind::Block => Some(row.stored.parent),
+        Kind::Change if row.is_moved => Some(row.parent),
+        Kind::Block => Some(row.parent),
         // A project's globs and policy: whoever doesn't know it as a change reads the list anew.
         Kind::Project | Kind::Change => Some(row.id),
         Kind::Conflict | Kind::Comment | Kind::Point | Kind::Retention | Kind::Restore | Kind::Principal => None,
@@ -132,13 +129,13 @@ fn touched_by(row: &Row) -> Option<RecordId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use zyflow_machine::Level;
     use zyflow_machine::command::{Author, TaskField};
-    use zyflow_machine::event::Provenance;
+    use zyflow_machine::event::{Fact, Provenance, RowChange};
     use zyflow_machine::id::EventId;
-    use zyflow_machine::view::Stored;
 
     struct Bus {
-        changes: broadcast::Sender<Arc<Change>>,
+        changes: broadcast::Sender<Arc<Recorded>>,
         applied: watch::Sender<Revision>,
     }
 
@@ -157,19 +154,12 @@ mod tests {
         /// An entry that touches the document of its own number, or none.
         fn apply(&self, revision: u64, touches: bool) {
             let version = EventId::new(Revision(revision), 1).unwrap();
-            let stored =
-                Stored { version, kind: Kind::Block, parent: document(revision), order: Vec::new(), record: None };
             let fact = Fact::TaskSet { fields: vec![TaskField::Note(String::new())], mark: None };
             let provenance = Provenance { author: Author::default(), time: ClusterTime(0), request: None };
-            let row = Row {
-                id: RecordId(version),
-                stored: Arc::new(stored),
-                previous: None,
-                fact,
-                provenance: Arc::new(provenance),
-            };
-            let rows = if touches { vec![Arc::new(row)] } else { Vec::new() };
-            drop(self.changes.send(Arc::new(Change { revision: Revision(revision), rows })));
+            let (id, kind, parent) = (RecordId(version), Kind::Block, document(revision));
+            let row = RowChange { version, id, kind, parent, order: Vec::new(), record: None, previous: None, fact };
+            let rows = if touches { vec![(row, Arc::new(provenance))] } else { Vec::new() };
+            drop(self.changes.send(Arc::new(Recorded::new(Revision(revision), rows, Level::NEWEST))));
             self.applied.send_replace(Revision(revision));
         }
     }

@@ -30,7 +30,7 @@ use zyflow_machine::command::Body;
 use zyflow_machine::id::{ClusterTime, RecordId, Revision};
 use zyflow_machine::outcome::Outcome;
 use zyflow_raft::{Consensus, Role};
-use zyflow_storage::tables::{Change, Tables};
+use zyflow_storage::tables::{Recorded, Tables};
 
 use crate::breaker::Breaker;
 use crate::config::Config;
@@ -140,18 +140,18 @@ pub(crate) fn wrote(change: RecordId, revisions: impl Iterator<Item = (Revision,
 }
 
 impl Tracer {
-    async fn follow(&self, mut applied: broadcast::Receiver<Arc<Change>>, consensus: Consensus) {
+    async fn follow(&self, mut applied: broadcast::Receiver<Arc<Recorded>>, consensus: Consensus) {
         loop {
             let change = match applied.recv().await {
                 Ok(change) => change,
                 Err(RecvError::Lagged(_)) => continue,
                 Err(RecvError::Closed) => return,
             };
-            let Some((row, trace)) = change.rows.first().zip(self.trace_of(change.revision)) else { continue };
+            let Some((time, trace)) = change.time().zip(self.trace_of(change.revision())) else { continue };
             let record = |name, parent, id| {
-                let mut span = span(name, (trace, parent), id, wall(row.provenance.time));
-                let events = i64::try_from(change.rows.len()).unwrap_or(i64::MAX);
-                span.attributes = vec![attribute(change.revision), KeyValue::new("zyflow.events", events)];
+                let mut span = span(name, (trace, parent), id, wall(time));
+                let events = i64::try_from(change.outlines().len()).unwrap_or(i64::MAX);
+                span.attributes = vec![attribute(change.revision()), KeyValue::new("zyflow.events", events)];
                 self.queue.push(span);
             };
             if consensus.status().role == Role::Leader {

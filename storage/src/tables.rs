@@ -23,12 +23,12 @@
 
 mod apply;
 mod backups;
+mod body;
 mod cache;
 mod codec;
 mod config;
 mod database;
 mod digest;
-mod encoded;
 mod entry;
 mod error;
 mod flush;
@@ -38,6 +38,7 @@ mod hash;
 mod kept;
 mod links;
 mod overlay;
+mod packed;
 mod past;
 mod pinned;
 mod pool;
@@ -45,6 +46,7 @@ mod purge;
 mod query;
 mod ranges;
 mod read;
+mod recorded;
 mod schema;
 mod shared;
 mod siblings;
@@ -75,12 +77,14 @@ pub use kept::Digests;
 pub use past::Past;
 pub use query::{Found, TaskFilter, Version};
 pub use ranges::{RANGE_PARTS_MAX, RangeDigest};
+pub use recorded::{Outline, Recorded};
 pub use sql::{ExportTable, SqlAnswer, SqlError, SqlLimits, SqlRows, SqlValue};
 pub use subscription::{Interest, News, Subscription};
 pub use view::TablesView;
 
 pub(crate) use backups::BackupSource;
-pub(crate) use codec::{Body, Codec};
+pub(crate) use body::Body;
+pub(crate) use codec::Codec;
 pub(crate) use database::chain;
 pub(crate) use snapshots::{Installation, SnapshotSource, TravellingVersion};
 pub(crate) use state::{SavedSession, SavedState};
@@ -221,7 +225,7 @@ impl Tables {
     /// Everything that is applied from now on, in order. One that falls behind too far is told how much it missed, and looks at
     /// a view again.
     #[must_use]
-    pub fn subscribe(&self) -> broadcast::Receiver<Arc<Change>> {
+    pub fn subscribe(&self) -> broadcast::Receiver<Arc<Recorded>> {
         self.shared.changes.subscribe()
     }
 

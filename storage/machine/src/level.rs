@@ -7,7 +7,8 @@
 //!   level 1   the state says nothing      everything that the first release knows
 //!   level 2   Body::RaiseLevel, BlockOp::Revive, headers of the machine that name a level
 //!   level 3   rights: Kind::Principal, Body::SetRights and Checked, when rights changed last in the machine's header
-//!   level 4   Body::Forget, conflicts, comments and points that are said anew, when something was forgotten last in the machine's header
+//!   level 4   Body::Forget, conflicts, comments and points that are said anew, when something was forgotten last in the machine's header,
+//!             packed rows in the tables
 //! ```
 //!
 //! Rules, for whoever adds a command, a field, a limit, a rule of deciding or a text that the machine makes:

@@ -4,19 +4,17 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard};
 use std::time::Instant;
 
-use zyflow_machine::event::{Provenance, RowChange};
 use zyflow_machine::id::Revision;
 use zyflow_machine::outcome::Outcome;
-use zyflow_machine::view::Stored;
 
 use super::database;
-use super::encoded::Encoded;
-use super::entry::{Change, Entry, EntryPayload, Position, Row};
+use super::entry::{Entry, EntryPayload, Position};
 use super::error::TablesError;
 use super::forget::{self, Forgetting};
 use super::group::{OpenGroup, Size};
 use super::kept::Digests;
 use super::overlay::Base;
+use super::recorded::Recorded;
 use super::shared::{Applier, Shared};
 use super::view::{Lane, TablesView};
 
@@ -58,18 +56,18 @@ impl Shared {
                 if !asked.is_empty() {
                     self.begin_to_forget(&mut applier, asked)?;
                 }
-                (effects.outcomes, effects.rows.into_iter().map(to_row).collect())
+                (effects.outcomes, effects.rows)
             }
         };
         applier.position = Some(position);
         self.digests()?.keep(revision, Digests::of(&applier.machine));
         self.level.store(applier.machine.level().0, Ordering::Relaxed);
         self.forgotten.store(applier.machine.forgotten().0, Ordering::Relaxed);
-        let change = Arc::new(Change { revision, rows });
+        let change = Arc::new(Recorded::new(revision, rows, applier.machine.level()));
         self.publish(&change)?;
         self.say_rights(applier.machine.rights());
         self.enqueue(&mut applier, &change);
-        let is_edit = change.rows.iter().any(|row| !row.fact.is_runtime_only());
+        let is_edit = change.outlines().iter().any(|row| !row.is_runtime_only);
         // The change before the revision: whoever sees the revision move must find the change that moved it. Fails only where
         // nobody listens.
         drop(self.changes.send(change));
@@ -81,12 +79,13 @@ impl Shared {
     }
 
     /// Makes an applied entry visible, all of it at once, though readers are let in between while it is a large one.
-    fn publish(&self, change: &Arc<Change>) -> Result<(), TablesError> {
-        let mut parts = change.rows.chunks(PUBLISHED_AT_ONCE).peekable();
-        while let Some(part) = parts.next_if(|part| part.len() == PUBLISHED_AT_ONCE) {
-            self.overlay_mut()?.prepare(part, change.revision);
+    fn publish(&self, change: &Arc<Recorded>) -> Result<(), TablesError> {
+        let mut prepared = 0;
+        while prepared + PUBLISHED_AT_ONCE <= change.outlines().len() {
+            self.overlay_mut()?.prepare(change, prepared..prepared + PUBLISHED_AT_ONCE);
+            prepared += PUBLISHED_AT_ONCE;
         }
-        self.overlay_mut()?.publish(change, parts.next().unwrap_or_default());
+        self.overlay_mut()?.publish(change, prepared);
         Ok(())
     }
 
@@ -147,20 +146,17 @@ impl Shared {
     }
 
     /// Hands an applied entry to the writer.
-    fn enqueue(&self, applier: &mut Applier, change: &Arc<Change>) {
-        let encoded = Encoded::of(change);
-        let size = Size::of(change, &encoded);
+    fn enqueue(&self, applier: &mut Applier, change: &Arc<Recorded>) {
+        let size = Size::of(change);
         applier.backlog = applier.backlog.plus(size);
         self.backlog.show(applier.backlog);
         let is_first = applier.open.is_none();
         let open = applier.open.get_or_insert_with(|| OpenGroup {
-            changes: Vec::new(),
-            encoded: Vec::new(),
+            entries: Vec::new(),
             size: Size::default(),
             since: Instant::now(),
         });
-        open.changes.push(Arc::clone(change));
-        open.encoded.push(encoded);
+        open.entries.push(Arc::clone(change));
         open.size = open.size.plus(size);
         let is_full = open.size.ops >= self.config.flush_ops_max;
         if is_full {
@@ -179,10 +175,4 @@ fn check_order(applied: Option<Position>, given: Position) -> Result<(), TablesE
         Some(applied) => given.index == applied.index + 1 && given.term >= applied.term,
     };
     if is_next { Ok(()) } else { Err(TablesError::OutOfOrder { applied, given }) }
-}
-
-fn to_row((change, provenance): (RowChange, Arc<Provenance>)) -> Arc<Row> {
-    let RowChange { version, id, kind, parent, order, record, previous, fact } = change;
-    let stored = Arc::new(Stored { version, kind, parent, order, record });
-    Arc::new(Row { id, stored, previous, fact, provenance })
 }

@@ -1,27 +1,64 @@
-//! Opened versions in memory, up to a number of bytes.
+//! Versions in memory, up to a number of bytes.
 
 use std::hash::Hash;
 use std::sync::Arc;
 
 use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
+use zyflow_machine::id::EventId;
 use zyflow_machine::view::Stored;
 
+use super::body::Front;
 use super::entry::text_bytes;
 use super::hash::HashIds;
 
-/// Bytes of a cached record besides its texts: fields with their revisions, allocations, the cache's own entry.
+/// Bytes of a decoded record besides its texts: fields with their revisions, allocations, the cache's own entry.
 const FIXED_BYTES: usize = 768;
 
+/// Bytes of an encoded record besides itself: its allocation and the cache's own entry.
+const ENCODED_FIXED_BYTES: usize = 128;
+
 /// Versions by `K`.
-pub(crate) type VersionCache<K> = Cache<K, Arc<Stored>, ByBytes, HashIds>;
+pub(crate) type VersionCache<K> = Cache<K, Cached, ByBytes, HashIds>;
+
+/// A version in a cache.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Cached {
+    /// As the writer leaves it: the front of its body, in one allocation. Most are replaced or pushed out before anybody reads them.
+    Encoded(EventId, Arc<[u8]>),
+    /// As a reader leaves it.
+    Decoded(Arc<Stored>),
+}
+
+impl Cached {
+    pub(crate) fn version(&self) -> EventId {
+        match self {
+            Self::Encoded(version, _) => *version,
+            Self::Decoded(stored) => stored.version,
+        }
+    }
+
+    pub(crate) fn into_stored(self) -> Arc<Stored> {
+        match self {
+            Self::Encoded(version, bytes) => {
+                let stored = Front::of(&bytes).and_then(|front| front.stored(version).ok());
+                Arc::new(stored.expect("invariant: this process has encoded it"))
+            }
+            Self::Decoded(stored) => stored,
+        }
+    }
+}
 
 #[derive(Clone, Copy)]
 pub(crate) struct ByBytes;
 
-impl<K> Weighter<K, Arc<Stored>> for ByBytes {
-    fn weight(&self, _: &K, stored: &Arc<Stored>) -> u64 {
-        u64::try_from(bytes_of(stored)).unwrap_or(u64::MAX)
+impl<K> Weighter<K, Cached> for ByBytes {
+    fn weight(&self, _: &K, cached: &Cached) -> u64 {
+        let bytes = match cached {
+            Cached::Encoded(_, bytes) => ENCODED_FIXED_BYTES + bytes.len(),
+            Cached::Decoded(stored) => bytes_of(stored),
+        };
+        u64::try_from(bytes).unwrap_or(u64::MAX)
     }
 }
 
@@ -32,7 +69,7 @@ pub(super) fn version_cache<K: Eq + Hash>(bytes_max: u64) -> VersionCache<K> {
 
 /// What a version takes in memory, roughly.
 pub(super) fn bytes_of(stored: &Stored) -> usize {
-    FIXED_BYTES + stored.order.len() + text_bytes(stored)
+    FIXED_BYTES + stored.order.len() + text_bytes(stored.record.as_ref())
 }
 
 #[cfg(test)]
@@ -47,7 +84,13 @@ mod tests {
     fn a_version_that_is_too_large_to_keep_still_ends_the_one_before() {
         let (cache, id) = (version_cache(4 << 10), RecordId::from_u64(1));
         let version = |bytes| {
-            Arc::new(Stored { version: id.0, kind: Kind::Block, parent: id, order: vec![0; bytes], record: None })
+            Cached::Decoded(Arc::new(Stored {
+                version: id.0,
+                kind: Kind::Block,
+                parent: id,
+                order: vec![0; bytes],
+                record: None,
+            }))
         };
         cache.insert(id, version(1));
         assert_eq!(cache.get(&id), Some(version(1)));

@@ -1,12 +1,7 @@
 //! Rows as they lie on disk: sealed bodies, and order keys that give nothing away.
 //!
-//! ```text
-//!   body = format: u16 | kind: u8 | parent: u64 | order: u32 + bytes | record: u32 + bytes | fact: u32 + bytes | provenance
-//! ```
-//!
-//! A body is sealed for its place (table, version, record, previous version), so that rows which were swapped, or chained
-//! otherwise, don't open. Record, fact and provenance carry the machine's own format versions. The record stands before
-//! what only history reads, and is hashed into the digest as it stands.
+//! A body (`body.rs`) is sealed for its place (table, version, record, previous version), so that rows which were swapped, or chained
+//! otherwise, don't open.
 //!
 //! What is in clear: ids, kinds, parents, the fractional order of blocks, whether a record lives, a task's status. The
 //! name of a project or rollback point and the path of a change are found by a keyed hash.
@@ -14,19 +9,14 @@
 use std::sync::Arc;
 
 use zyflow_crypto::{LocalKey, LocalKeyError};
-use zyflow_machine::event::{Fact, Provenance};
-use zyflow_machine::forget::Texts;
-use zyflow_machine::format;
 use zyflow_machine::id::{EventId, RecordId, Revision, SessionId};
-use zyflow_machine::record::{Kind, Record};
-use zyflow_machine::view::Stored;
+use zyflow_machine::record::Kind;
 
-use super::entry::Row;
+use super::body::{Body, malformed};
 use super::error::TablesError;
 use super::forget::Masks;
 use super::group::GroupRow;
-
-const BODY_FORMAT: u16 = 1;
+use super::packed;
 
 const FORGETTING: &str = "what is to be forgotten";
 const FORGETTING_CONTEXT: &[u8] = b"meta forgetting";
@@ -42,21 +32,6 @@ pub(crate) struct Codec {
     lookup: [u8; 32],
     /// What nobody reads any more.
     masks: Masks,
-}
-
-/// A body that was opened but not decoded.
-pub(crate) struct Body {
-    plain: Vec<u8>,
-}
-
-/// Where the parts of a body lie.
-struct Parts<'a> {
-    kind: Kind,
-    parent: RecordId,
-    order: &'a [u8],
-    record: &'a [u8],
-    fact: &'a [u8],
-    provenance: &'a [u8],
 }
 
 impl Codec {
@@ -103,13 +78,13 @@ impl Codec {
         &'a self,
         rows: &'a [GroupRow<'a>],
     ) -> Result<impl Iterator<Item = Result<Vec<u8>, TablesError>> + 'a, TablesError> {
-        let sealed = self
-            .key
-            .seal_each(rows, |row| (row_context(row.columns.version, row.columns.id, row.columns.previous), row.body));
+        let sealed = self.key.seal_each(rows, |row| {
+            (row_context(row.outline.version, row.outline.id, row.outline.previous), row.body())
+        });
         let sealed = sealed.map_err(|source| sealing("seal", format!("{} versions", rows.len()), source))?;
         Ok(rows.iter().zip(sealed).map(|(row, body)| {
             body.map_err(|source| {
-                sealing("seal", format!("version {} of {}", row.columns.version, row.columns.id), source)
+                sealing("seal", format!("version {} of {}", row.outline.version, row.outline.id), source)
             })
         }))
     }
@@ -148,7 +123,7 @@ impl Codec {
             .key
             .open(&row_context(version, id, previous), sealed)
             .map_err(|source| sealing("open", format!("version {version} of {id}"), source))?;
-        Ok(Body { plain })
+        packed::unpack(plain).map(Body::from_plain).ok_or_else(malformed)
     }
 
     pub(crate) fn seal_session(&self, id: SessionId, plain: &[u8]) -> Result<Vec<u8>, TablesError> {
@@ -174,129 +149,6 @@ impl Codec {
 
 pub(crate) fn sealing(doing: &'static str, what: String, source: LocalKeyError) -> TablesError {
     TablesError::Sealing { doing, what, source }
-}
-
-impl Body {
-    /// The bytes of a body as another node sent them; nothing of them is believed until they are decoded.
-    pub(crate) fn from_plain(plain: Vec<u8>) -> Self {
-        Self { plain }
-    }
-
-    /// The body of a row that is made elsewhere than by applying.
-    pub(crate) fn of_row(row: &Row) -> Self {
-        let mut plain = Vec::new();
-        append_body(&mut plain, row);
-        Self { plain }
-    }
-
-    pub(crate) fn plain(&self) -> &[u8] {
-        &self.plain
-    }
-
-    /// What is left of it when texts are taken out; `None` = it has none of them. What has none is not even decoded.
-    pub(crate) fn without(&self, texts: &Texts) -> Result<Option<Self>, TablesError> {
-        let has_any = |bytes: &[u8]| {
-            texts.all().iter().any(|text| bytes.windows(text.len()).any(|window| window == text.as_bytes()))
-        };
-        if !has_any(&self.plain) {
-            return Ok(None);
-        }
-        let parts = self.parts()?;
-        let mut order = parts.order.to_vec();
-        texts.clean_order(parts.kind, &mut order);
-        let mut record = format::decode_record(parts.record).map_err(undecodable("a record"))?;
-        if let Some(record) = &mut record {
-            texts.clean_record(record);
-        }
-        let mut fact = format::decode_fact(parts.fact).map_err(undecodable("a fact"))?;
-        texts.clean_fact(&mut fact);
-        let mut provenance = format::decode_provenance(parts.provenance).map_err(undecodable("a provenance"))?;
-        texts.clean_provenance(&mut provenance);
-        let mut clean = Vec::with_capacity(self.plain.len());
-        assemble(&mut clean, parts.kind, parts.parent, &order, (record.as_ref(), &fact, &provenance));
-        Ok((clean != self.plain).then_some(Self { plain: clean }))
-    }
-
-    /// The record, encoded as the digest hashes it.
-    pub(crate) fn encoded_record(&self) -> Result<&[u8], TablesError> {
-        Ok(self.parts()?.record)
-    }
-
-    pub(crate) fn stored(&self, version: EventId) -> Result<Stored, TablesError> {
-        let parts = self.parts()?;
-        let record = format::decode_record(parts.record).map_err(undecodable("a record"))?;
-        Ok(Stored { version, kind: parts.kind, parent: parts.parent, order: parts.order.to_vec(), record })
-    }
-
-    pub(crate) fn row(&self, version: EventId, id: RecordId, previous: Option<EventId>) -> Result<Row, TablesError> {
-        let parts = self.parts()?;
-        Ok(Row {
-            id,
-            stored: Arc::new(self.stored(version)?),
-            previous,
-            fact: format::decode_fact(parts.fact).map_err(undecodable("a fact"))?,
-            provenance: Arc::new(format::decode_provenance(parts.provenance).map_err(undecodable("a provenance"))?),
-        })
-    }
-
-    fn parts(&self) -> Result<Parts<'_>, TablesError> {
-        parse(&self.plain).ok_or_else(|| TablesError::damaged("a row's body is malformed"))
-    }
-}
-
-fn undecodable(what: &'static str) -> impl FnOnce(format::FormatError) -> TablesError {
-    move |source| TablesError::Undecodable { what: what.to_owned(), source }
-}
-
-/// Appends the body of a row.
-pub(super) fn append_body(out: &mut Vec<u8>, row: &Row) {
-    let stored = &row.stored;
-    assemble(out, stored.kind, stored.parent, &stored.order, (stored.record.as_ref(), &row.fact, &row.provenance));
-}
-
-fn assemble(
-    out: &mut Vec<u8>,
-    kind: Kind,
-    parent: RecordId,
-    order: &[u8],
-    (record, fact, provenance): (Option<&Record>, &Fact, &Provenance),
-) {
-    out.extend_from_slice(&BODY_FORMAT.to_be_bytes());
-    out.push(kind.code());
-    out.extend_from_slice(&parent.to_u64().to_be_bytes());
-    append_part(out, |out| out.extend_from_slice(order));
-    append_part(out, |out| format::append_record(out, record));
-    append_part(out, |out| format::append_fact(out, fact));
-    format::append_provenance(out, provenance);
-}
-
-/// Appends what `append` does, behind its length.
-fn append_part(out: &mut Vec<u8>, append: impl FnOnce(&mut Vec<u8>)) {
-    let place = out.len()..out.len() + size_of::<u32>();
-    out.resize(place.end, 0);
-    append(out);
-    let length =
-        u32::try_from(out.len() - place.end).expect("invariant: the machine's limits keep every part far below 4 GiB");
-    out[place].copy_from_slice(&length.to_be_bytes());
-}
-
-fn parse(plain: &[u8]) -> Option<Parts<'_>> {
-    let (format, rest) = plain.split_first_chunk::<2>()?;
-    if u16::from_be_bytes(*format) != BODY_FORMAT {
-        return None;
-    }
-    let (&kind, rest) = rest.split_first()?;
-    let (parent, rest) = rest.split_first_chunk::<8>()?;
-    let (order, rest) = part(rest)?;
-    let (record, rest) = part(rest)?;
-    let (fact, provenance) = part(rest)?;
-    let parent = RecordId::from_u64(u64::from_be_bytes(*parent));
-    Some(Parts { kind: Kind::from_code(kind)?, parent, order, record, fact, provenance })
-}
-
-fn part(bytes: &[u8]) -> Option<(&[u8], &[u8])> {
-    let (length, rest) = bytes.split_first_chunk::<4>()?;
-    rest.split_at_checked(usize::try_from(u32::from_be_bytes(*length)).ok()?)
 }
 
 fn row_context(version: EventId, id: RecordId, previous: Option<EventId>) -> [u8; 32] {

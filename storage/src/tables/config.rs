@@ -6,20 +6,20 @@ use std::time::Duration;
 use metrics::Histogram;
 use zyflow_crypto::Lineage;
 
-/// Rows that may wait for SQLite before [`apply`](super::Tables::apply) itself waits: at 2 KiB a row about 64 MiB.
+/// Rows that may wait for SQLite before [`apply`](super::Tables::apply) itself waits: about 64 MiB where all of them are decoded.
 const BACKLOG_OPS_MAX: usize = 32_768;
 
 /// Bytes of rows that may wait, for the case that rows are large: 256 MiB.
 const BACKLOG_BYTES_MAX: usize = 256 << 20;
 
-/// Rows of one SQLite transaction: where the price of a row stops falling (docs/decisions.md#4).
-const FLUSH_OPS_MAX: usize = 4096;
+/// Rows of one SQLite transaction: each writes again the pages of all heads and sessions that have changed (docs/decisions.md#4).
+const FLUSH_OPS_MAX: usize = 8192;
 
 /// How long a row waits for company before it is written. Nobody waits for it: answers, reads and conflicts are decided
 /// in memory; it only bounds what a start replays, and lets one page hold many changes.
-const FLUSH_INTERVAL: Duration = Duration::from_millis(100);
+const FLUSH_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Newest versions of records that are kept opened: 64 MiB.
+/// Newest versions of records that are kept unsealed: 64 MiB.
 const CACHE_BYTES_MAX: u64 = 64 << 20;
 
 /// Versions that were read for lists of the past, opened: 32 MiB, some forty thousand of a usual size.

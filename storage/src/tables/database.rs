@@ -17,7 +17,7 @@ use std::sync::Arc;
 use rusqlite::Connection;
 use zyflow_crypto::{Lineage, LocalKey};
 use zyflow_machine::id::{EventId, RecordId, SessionId};
-use zyflow_machine::record::{Kind, Retention};
+use zyflow_machine::record::{Kind, Record, Retention};
 
 use super::codec::{Codec, sealing};
 use super::config::TablesConfig;
@@ -258,7 +258,8 @@ pub(crate) fn load_retention(connection: &Connection, codec: &Codec) -> Result<R
     let missing = || TablesError::damaged("the retention has a place but no version");
     let sealed = read::newest(connection, head.id)?.ok_or_else(missing)?;
     let body = codec.open_body(sealed.version, head.id, sealed.previous, &sealed.body)?;
-    body.row(sealed.version, head.id, sealed.previous)?.retention().ok_or_else(missing)
+    let Some(Record::Retention(retention)) = body.stored(sealed.version)?.record else { return Err(missing()) };
+    Ok(retention)
 }
 
 fn load_purged(connection: &Connection) -> Result<u64, TablesError> {

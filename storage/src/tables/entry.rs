@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use zyflow_machine::command::Batch;
 use zyflow_machine::event::{Fact, Provenance};
 use zyflow_machine::id::{EventId, RecordId, Revision};
-use zyflow_machine::record::{Record, Retention};
+use zyflow_machine::record::Record;
 use zyflow_machine::view::Stored;
 
 /// Where an entry stands in the log: a log id, without openraft.
@@ -70,17 +70,7 @@ pub struct Row {
     pub provenance: Arc<Provenance>,
 }
 
-impl Row {
-    /// The retention from here on, where the row is about that.
-    pub(super) fn retention(&self) -> Option<Retention> {
-        match &self.stored.record {
-            Some(Record::Retention(retention)) => Some(*retention),
-            _ => None,
-        }
-    }
-}
-
-/// What one applied entry changed.
+/// What one applied entry changed, decoded.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Change {
     /// The entry's revision.
@@ -89,21 +79,14 @@ pub struct Change {
     pub rows: Vec<Arc<Row>>,
 }
 
-/// Bytes that a row takes in memory, roughly: what it carries and what carries it.
-pub(super) fn weight(row: &Row) -> usize {
-    // The record is kept twice while it is new (as a version and in its fact), its fixed part is about 1 KiB.
-    const FIXED_BYTES: usize = 1024;
-    FIXED_BYTES + 2 * text_bytes(&row.stored) + row.stored.order.len()
-}
-
 /// Bytes that a role of somebody, and a token, take in memory, roughly.
 const ROLE_BYTES: usize = 16;
 const TOKEN_BYTES: usize = 128;
 
 /// Bytes of the texts of a version, and of what else there may be any number of.
-pub(super) fn text_bytes(stored: &Stored) -> usize {
+pub(super) fn text_bytes(record: Option<&Record>) -> usize {
     let of = |text: &Option<String>| text.as_ref().map_or(0, String::len);
-    match &stored.record {
+    match record {
         None | Some(Record::Restore(_) | Record::Retention(_)) => 0,
         Some(Record::Project(project)) => project.name.len() + project.files.iter().map(String::len).sum::<usize>(),
         Some(Record::Change(change)) => change.path.len(),

@@ -14,10 +14,10 @@ use zyflow_machine::planted::{Bug, is_planted};
 use zyflow_machine::record::{Record, Status};
 
 use super::codec::Codec;
-use super::encoded::Columns;
 use super::error::TablesError;
 use super::forget;
 use super::group::{Group, NewHead};
+use super::recorded::Outline;
 use super::schema::{meta, put_meta, to_sql};
 use super::state::SavedState;
 
@@ -54,7 +54,7 @@ fn leave_text(connection: &Connection, group: &Group) {
     let file = path.map(|path| OpenOptions::new().create(true).append(true).open(path));
     if let Some(Ok(mut file)) = file {
         // It is no matter if this fails now and then.
-        let _ = writeln!(file, "{:?}", group.changes);
+        let _ = writeln!(file, "{:?}", group.entries.iter().map(|entry| entry.change()).collect::<Vec<_>>());
     }
 }
 
@@ -92,7 +92,7 @@ fn append_versions(transaction: &Transaction<'_>, codec: &Codec, group: &Group) 
         .map_err(failed())?;
     let rows: Vec<_> = group.rows().collect();
     for (row, body) in rows.iter().zip(codec.seal_rows(&rows)?) {
-        let Columns { version, id, previous, .. } = *row.columns;
+        let Outline { version, id, previous, .. } = *row.outline;
         let previous = previous.map(|previous| to_sql(previous.to_u64()));
         append.execute((to_sql(version.to_u64()), to_sql(id.to_u64()), previous, body?)).map_err(failed())?;
     }
@@ -105,14 +105,13 @@ fn write_heads(transaction: &Transaction<'_>, codec: &Codec, heads: &[NewHead<'_
         .prepare_cached("UPDATE head SET live = ?2, status = ?3, version = ?4 WHERE id = ?1")
         .map_err(failed())?;
     for head in heads {
-        let Columns { version, id, status, is_live, .. } = *head.newest.columns;
+        let Outline { version, id, kind, parent, status, is_live, .. } = *head.newest.outline;
         let (key, version) = (to_sql(id.to_u64()), to_sql(version.to_u64()));
-        let stored = &head.newest.row.stored;
-        let place = || codec.place(stored.kind, stored.parent, &stored.order);
+        let place = || codec.place(kind, parent, head.newest.front().order);
         let written = if head.is_new {
-            let parent = to_sql(stored.parent.to_u64());
+            let parent = to_sql(parent.to_u64());
             transaction.prepare_cached(INSERT_HEAD).and_then(|mut statement| {
-                statement.execute((key, stored.kind.code(), parent, place(), is_live, status, version))
+                statement.execute((key, kind.code(), parent, place(), is_live, status, version))
             })
         } else if head.is_moved {
             transaction

@@ -22,7 +22,8 @@ use zyflow_machine::outcome::Outcome;
 use zyflow_machine::record::Kind;
 
 use super::Tables;
-use super::codec::{Body, Codec};
+use super::body::Body;
+use super::codec::Codec;
 use super::database::load_state;
 use super::error::TablesError;
 use super::read::{SealedVersion, last_of, raw_version};

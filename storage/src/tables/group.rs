@@ -10,9 +10,9 @@ use std::time::Instant;
 
 use zyflow_machine::id::{RecordId, SessionId};
 
-use super::encoded::{Columns, Encoded};
-use super::entry::{Change, Row, weight};
+use super::body::Front;
 use super::forget::Forgetting;
+use super::recorded::{Outline, Recorded};
 use super::state::SavedState;
 
 /// Counted for an entry besides its rows, so that entries without rows fill a group too.
@@ -20,18 +20,14 @@ const OPS_PER_ENTRY: usize = 1;
 
 /// Entries that are still being gathered.
 pub(crate) struct OpenGroup {
-    pub(crate) changes: Vec<Arc<Change>>,
-    /// One for each change.
-    pub(crate) encoded: Vec<Encoded>,
+    pub(crate) entries: Vec<Arc<Recorded>>,
     pub(crate) size: Size,
     pub(crate) since: Instant,
 }
 
 /// Entries that go into one transaction, with all that moves with them.
 pub(crate) struct Group {
-    pub(crate) changes: Vec<Arc<Change>>,
-    /// One for each change.
-    pub(crate) encoded: Vec<Encoded>,
+    pub(crate) entries: Vec<Arc<Recorded>>,
     pub(crate) size: Size,
     pub(crate) state: SavedState,
     /// Sessions that changed; `None` = deleted.
@@ -43,17 +39,14 @@ pub(crate) struct Group {
 impl Group {
     /// Its rows, in version order.
     pub(crate) fn rows(&self) -> impl Iterator<Item = GroupRow<'_>> {
-        self.changes.iter().zip(&self.encoded).flat_map(|(change, encoded)| {
-            let rows = change.rows.iter().zip(&encoded.columns);
-            rows.map(|(row, columns)| GroupRow { row, columns, body: &encoded.bodies[columns.body.clone()] })
-        })
+        self.entries.iter().flat_map(|entry| entry.outlines().iter().map(move |outline| GroupRow { entry, outline }))
     }
 
     /// What it does to each record, in the order of their ids.
     pub(crate) fn heads(&self) -> Vec<NewHead<'_>> {
         let mut heads = Vec::with_capacity(self.size.ops);
         heads.extend(self.rows().map(|newest| {
-            let Columns { id, previous, is_moved, .. } = *newest.columns;
+            let Outline { id, previous, is_moved, .. } = *newest.outline;
             NewHead { id, newest, is_new: previous.is_none(), is_moved }
         }));
         // Stable: the rows of one record stay in version order.
@@ -77,12 +70,21 @@ pub(crate) struct NewHead<'a> {
     pub(crate) is_moved: bool,
 }
 
-/// A row with its encoding.
+/// A row of a group.
 #[derive(Clone, Copy)]
 pub(crate) struct GroupRow<'a> {
-    pub(crate) row: &'a Row,
-    pub(crate) columns: &'a Columns,
-    pub(crate) body: &'a [u8],
+    entry: &'a Recorded,
+    pub(crate) outline: &'a Outline,
+}
+
+impl<'a> GroupRow<'a> {
+    pub(crate) fn body(self) -> &'a [u8] {
+        self.entry.body(self.outline)
+    }
+
+    pub(crate) fn front(self) -> Front<'a> {
+        self.entry.front(self.outline)
+    }
 }
 
 /// How much is waiting.
@@ -93,9 +95,8 @@ pub(crate) struct Size {
 }
 
 impl Size {
-    pub(crate) fn of(change: &Change, encoded: &Encoded) -> Self {
-        let rows: usize = change.rows.iter().map(|row| weight(row)).sum();
-        Self { ops: OPS_PER_ENTRY + change.rows.len(), bytes: rows + encoded.bodies.capacity() }
+    pub(crate) fn of(entry: &Recorded) -> Self {
+        Self { ops: OPS_PER_ENTRY + entry.outlines().len(), bytes: entry.bytes() }
     }
 
     pub(crate) fn plus(self, other: Self) -> Self {

@@ -5,7 +5,7 @@
 //!               |  publish                     |  1. COMMIT   2. into the cache   3. drop
 //!               v                              v
 //!     +--------------------+        +--------------------+        +----------------+
-//!     | overlay (newest)   |  --->  | cache (opened)     |  --->  | SQLite         |
+//!     | overlay (newest)   |  --->  | cache (unsealed)   |  --->  | SQLite         |
 //!     +--------------------+        +--------------------+        +----------------+
 //!        a reader looks here first, then here, then here: never the other way round
 //! ```
@@ -13,10 +13,11 @@
 //! Invariants. A row is in the overlay from its publication until SQLite has it, without a gap: so a reader that finds nothing
 //! here and looks into SQLite *afterwards* finds it there. What the cache holds is at least as new as what SQLite held when
 //! the last row was dropped: readers put a row there only if nothing was dropped since they looked ([`Overlay::drops`]) and
-//! nothing newer is here. Chains are in version order.
+//! nothing newer is here. Chains are in version order. Rows are decoded by whoever asked for them, once the lock is let go of.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::ops::Range;
 use std::sync::Arc;
 
 use smallvec::SmallVec;
@@ -26,11 +27,11 @@ use zyflow_machine::view::is_gone;
 
 use super::cache::{VersionCache, version_cache};
 use super::config::TablesConfig;
-use super::entry::{Change, Row};
 use super::hash::HashIds;
-use super::past::{Edge, Past, RecentTime};
+use super::past::{Edge, Recent, RecentTime};
 use super::pinned::PastCache;
 use super::pool::Pool;
+use super::recorded::{Recorded, RecordedRow};
 use super::siblings::{Families, Family, Siblings};
 use super::undone::Undone;
 
@@ -40,7 +41,7 @@ pub(crate) struct Base {
     pub(crate) readers: Pool,
     /// For apply alone, which must not wait for those who ask.
     pub(crate) apply_reader: Pool,
-    /// The newest versions that SQLite has, opened.
+    /// The newest versions that SQLite has.
     pub(crate) cache: VersionCache<RecordId>,
     /// What was read of the past.
     pub(crate) past: PastCache,
@@ -78,19 +79,19 @@ pub(crate) struct Overlay {
     families: Families,
     drops: u64,
     /// Applied changes with rows that SQLite hasn't got, in order.
-    recent: VecDeque<Arc<Change>>,
+    recent: VecDeque<Arc<Recorded>>,
 }
 
 /// The versions of one record. It has what is needed to find and drop them, so that the rows themselves needn't be fetched from memory.
 struct Chain {
     family: Family,
-    rows: SmallVec<[(Revision, Arc<Row>); 1]>,
+    rows: SmallVec<[(Revision, RecordedRow); 1]>,
 }
 
 /// What the overlay knows about a record at a revision.
 pub(crate) enum Looked {
     /// This is it.
-    Found(Arc<Row>),
+    Found(RecordedRow),
     /// There is no such record any more.
     Gone,
     /// Ask what lies below; `drops` allows to put the answer into the cache.
@@ -102,7 +103,7 @@ pub(crate) enum LookedFamily {
     /// All of it.
     Kept(Arc<Siblings>),
     /// These; what lies below has the others.
-    Partly { base: Arc<Base>, rows: Vec<Arc<Row>>, horizon: Revision },
+    Partly { base: Arc<Base>, rows: Vec<RecordedRow>, horizon: Revision },
 }
 
 /// What the overlay knows about a family at a revision that SQLite has moved on from.
@@ -110,7 +111,7 @@ pub(crate) struct KnownPast {
     /// What has the rest.
     pub(crate) base: Arc<Base>,
     /// The newest at or before the revision, of the records that have one here.
-    pub(crate) rows: Vec<Arc<Row>>,
+    pub(crate) rows: Vec<RecordedRow>,
     /// The other records that are here, each with the version that the oldest one here replaced.
     pub(crate) replaced: HashMap<RecordId, Option<EventId>, HashIds>,
     /// The places of now.
@@ -153,30 +154,33 @@ impl Overlay {
     }
 
     /// Takes rows of the entry that is published next. Nobody sees them before: a view shows no revision after the newest that is published.
-    pub(crate) fn prepare(&mut self, rows: &[Arc<Row>], revision: Revision) {
+    pub(crate) fn prepare(&mut self, change: &Arc<Recorded>, rows: Range<usize>) {
+        let revision = change.revision();
         // The first entry of a log has index 0.
         let is_first = self.applied == Revision::default();
         assert!(revision > self.applied || is_first, "entries are published in order");
-        for row in rows {
-            let stored = &row.stored;
-            let family = (stored.kind, stored.parent);
-            self.families.follow(family, row.id, &stored.order, stored.record.is_some(), revision);
+        for at in rows {
+            let row = &change.outlines()[at];
+            let family = (row.kind, row.parent);
+            if !row.keeps_place() {
+                self.families.follow(family, row.id, change.front(row).order, row.is_live, revision);
+            }
             let chain = self.chains.entry(row.id).or_insert_with(|| {
                 self.members.entry(family).or_default().insert(row.id);
                 Chain { family, rows: SmallVec::new() }
             });
-            chain.rows.push((revision, Arc::clone(row)));
+            chain.rows.push((revision, RecordedRow::new(change, at)));
         }
     }
 
-    /// Makes an applied entry visible; `rest` = its rows that weren't prepared.
-    pub(crate) fn publish(&mut self, change: &Arc<Change>, rest: &[Arc<Row>]) {
-        self.prepare(rest, change.revision);
-        if !change.rows.is_empty() {
+    /// Makes an applied entry visible, of which the first rows were `prepared`.
+    pub(crate) fn publish(&mut self, change: &Arc<Recorded>, prepared: usize) {
+        self.prepare(change, prepared..change.outlines().len());
+        if !change.outlines().is_empty() {
             self.recent.push_back(Arc::clone(change));
         }
-        self.applied = change.revision;
-        if let Some(retention) = change.rows.iter().rev().find_map(|row| row.retention()) {
+        self.applied = change.revision();
+        if let Some(retention) = change.retention() {
             if retention.horizon != self.retention.horizon {
                 // Deleted records that they hold are gone from here on.
                 self.families.clear();
@@ -189,14 +193,14 @@ impl Overlay {
     pub(crate) fn mark_flushed(&mut self, revision: Revision) {
         self.flushed = revision;
         // The writer still holds them, so nothing is freed under the lock.
-        while self.recent.front().is_some_and(|change| change.revision <= revision) {
+        while self.recent.front().is_some_and(|change| change.revision() <= revision) {
             self.recent.pop_front();
         }
     }
 
     /// Drops the versions of `ids` up to `revision`, which SQLite and the cache have; they are returned so that memory is
     /// freed outside the lock.
-    pub(crate) fn drop_flushed(&mut self, ids: &[RecordId], revision: Revision) -> Vec<Arc<Row>> {
+    pub(crate) fn drop_flushed(&mut self, ids: &[RecordId], revision: Revision) -> Vec<RecordedRow> {
         let mut dropped = Vec::with_capacity(ids.len());
         for id in ids {
             let Entry::Occupied(mut chain) = self.chains.entry(*id) else { continue };
@@ -235,15 +239,15 @@ impl Overlay {
     pub(crate) fn look(&self, id: RecordId, at: Revision) -> Looked {
         match self.chains.get(&id).and_then(|chain| newest(chain, at)) {
             Some(row) if self.is_gone(row) => Looked::Gone,
-            Some(row) => Looked::Found(Arc::clone(row)),
+            Some(row) => Looked::Found(row.clone()),
             None => Looked::Below { base: Arc::clone(&self.base), drops: self.drops },
         }
     }
 
     /// All versions that are here up to `at`, oldest first, and what has the older ones.
-    pub(crate) fn look_chain(&self, id: RecordId, at: Revision) -> (Vec<Arc<Row>>, Arc<Base>) {
+    pub(crate) fn look_chain(&self, id: RecordId, at: Revision) -> (Vec<RecordedRow>, Arc<Base>) {
         let chain = self.chains.get(&id).into_iter().flat_map(|chain| &chain.rows);
-        let known = chain.filter(|(made, _)| *made <= at).map(|(_, row)| Arc::clone(row)).collect();
+        let known = chain.filter(|(made, _)| *made <= at).map(|(_, row)| row.clone()).collect();
         (known, Arc::clone(&self.base))
     }
 
@@ -261,12 +265,12 @@ impl Overlay {
         self.families.newest(family).is_some()
     }
 
-    fn is_gone(&self, row: &Row) -> bool {
-        is_gone(row.stored.version, row.stored.record.is_some(), self.retention.horizon)
+    fn is_gone(&self, row: &RecordedRow) -> bool {
+        is_gone(row.outline().version, row.outline().is_live, self.retention.horizon)
     }
 
     /// The rows that are here of a family, each the newest at or before `at`, and what lies below.
-    pub(crate) fn look_members(&self, family: Family, at: Revision) -> (Arc<Base>, Vec<Arc<Row>>) {
+    pub(crate) fn look_members(&self, family: Family, at: Revision) -> (Arc<Base>, Vec<RecordedRow>) {
         let members = self.members.get(&family).into_iter().flatten();
         let rows = members.filter_map(|id| newest(self.chains.get(id)?, at)).cloned().collect();
         (Arc::clone(&self.base), rows)
@@ -276,9 +280,9 @@ impl Overlay {
     pub(crate) fn look_past(&self, family: Family, at: Revision) -> KnownPast {
         let (base, rows) = self.look_members(family, at);
         let members = self.members.get(&family).into_iter().flatten();
-        let oldest = members.filter_map(|id| Some((*id, &self.chains.get(id)?.rows.first()?.1)));
+        let oldest = members.filter_map(|id| Some((*id, self.chains.get(id)?.rows.first()?.1.outline())));
         let replaced =
-            oldest.filter(|(_, row)| row.stored.version.revision() > at).map(|(id, row)| (id, row.previous)).collect();
+            oldest.filter(|(_, row)| row.version.revision() > at).map(|(id, row)| (id, row.previous)).collect();
         let newest = self.families.newest(family);
         KnownPast { base, rows, replaced, newest, horizon: self.retention.horizon }
     }
@@ -289,34 +293,34 @@ impl Overlay {
     }
 
     /// What was applied from `from` on, about `rows_max` rows, if all of that is recent.
-    pub(crate) fn recent_from(&self, from: Revision, rows_max: usize) -> Option<Past> {
+    pub(crate) fn recent_from(&self, from: Revision, rows_max: usize) -> Option<Recent> {
         if from <= self.flushed && from <= self.applied {
             return None;
         }
-        let first = self.recent.partition_point(|change| change.revision < from);
-        let mut past = Past { changes: Vec::new(), reached: self.applied };
+        let first = self.recent.partition_point(|change| change.revision() < from);
+        let mut recent = Recent { changes: Vec::new(), reached: self.applied };
         let mut rows = 0;
         for change in self.recent.range(first..) {
-            if rows > 0 && rows + change.rows.len() > rows_max {
-                past.reached = past.changes.last().map_or(self.flushed, |change| change.revision);
+            if rows > 0 && rows + change.outlines().len() > rows_max {
+                recent.reached = recent.changes.last().map_or(self.flushed, |change| change.revision());
                 break;
             }
-            rows += change.rows.len();
-            past.changes.push(Arc::clone(change));
+            rows += change.outlines().len();
+            recent.changes.push(Arc::clone(change));
         }
-        Some(past)
+        Some(recent)
     }
 
     /// The recent changes up to `to`, newest first.
-    pub(crate) fn recent_before(&self, to: Revision) -> Vec<Arc<Change>> {
-        let after = self.recent.partition_point(|change| change.revision <= to);
+    pub(crate) fn recent_before(&self, to: Revision) -> Vec<Arc<Recorded>> {
+        let after = self.recent.partition_point(|change| change.revision() <= to);
         self.recent.range(..after).rev().cloned().collect()
     }
 
     /// What the recent changes say about a time.
     pub(crate) fn recent_times(&self, time: ClusterTime) -> RecentTime {
-        let later = self.recent.partition_point(|change| time_of(change) <= Some(time));
-        let first_later = self.recent.get(later).and_then(|change| Some((change.revision, time_of(change)?)));
+        let later = self.recent.partition_point(|change| change.time() <= Some(time));
+        let first_later = self.recent.get(later).and_then(|change| Some((change.revision(), change.time()?)));
         match (later, first_later) {
             (0, Some((first, at))) => RecentTime::Before(first, at),
             (0, None) => RecentTime::None,
@@ -327,8 +331,8 @@ impl Overlay {
 
     /// The time of the newest recent event at or before `revision`.
     pub(crate) fn recent_time_at(&self, revision: Revision) -> Option<ClusterTime> {
-        let after = self.recent.partition_point(|change| change.revision <= revision);
-        time_of(self.recent.get(after.checked_sub(1)?)?)
+        let after = self.recent.partition_point(|change| change.revision() <= revision);
+        self.recent.get(after.checked_sub(1)?)?.time()
     }
 
     /// May what was read below go into the cache? Only if it is certainly the newest that SQLite has.
@@ -355,12 +359,7 @@ impl Overlay {
     }
 }
 
-/// All events of a revision have one time.
-fn time_of(change: &Change) -> Option<ClusterTime> {
-    change.rows.first().map(|row| row.provenance.time)
-}
-
-fn newest(chain: &Chain, at: Revision) -> Option<&Arc<Row>> {
+fn newest(chain: &Chain, at: Revision) -> Option<&RecordedRow> {
     chain.rows.iter().rev().find(|(made, _)| *made <= at).map(|(_, row)| row)
 }
 
@@ -368,10 +367,10 @@ fn newest(chain: &Chain, at: Revision) -> Option<&Arc<Row>> {
 mod tests {
     use super::*;
     use zyflow_crypto::Lineage;
+    use zyflow_machine::Level;
     use zyflow_machine::command::{Author, TaskField};
-    use zyflow_machine::event::{Fact, Provenance};
+    use zyflow_machine::event::{Fact, Provenance, RowChange};
     use zyflow_machine::record::Kind;
-    use zyflow_machine::view::Stored;
 
     const FAMILY: Family = (Kind::Block, RecordId::ROOT);
 
@@ -385,18 +384,18 @@ mod tests {
     }
 
     /// One version of the one record.
-    fn change(revision: u64) -> Arc<Change> {
+    fn change(revision: u64) -> Arc<Recorded> {
         let version = EventId::new(Revision(revision), 0).unwrap();
-        let stored = Stored { version, kind: FAMILY.0, parent: FAMILY.1, order: vec![1], record: None };
+        let (kind, parent) = FAMILY;
         let fact = Fact::TaskSet { fields: vec![TaskField::Note(String::new())], mark: None };
         let provenance = Provenance { author: Author::default(), time: ClusterTime(0), request: None };
-        let row = Row { id: id(), stored: Arc::new(stored), previous: None, fact, provenance: Arc::new(provenance) };
-        Arc::new(Change { revision: Revision(revision), rows: vec![Arc::new(row)] })
+        let row = RowChange { version, id: id(), kind, parent, order: vec![1], record: None, previous: None, fact };
+        Arc::new(Recorded::new(Revision(revision), vec![(row, Arc::new(provenance))], Level::NEWEST))
     }
 
     fn publish(overlay: &mut Overlay, revision: u64) {
         let change = change(revision);
-        overlay.publish(&change, &change.rows);
+        overlay.publish(&change, 0);
     }
 
     fn drops(overlay: &Overlay, at: u64) -> Option<u64> {
@@ -424,13 +423,13 @@ mod tests {
         let mut overlay = overlay();
         publish(&mut overlay, 1);
         let next = change(2);
-        overlay.prepare(&next.rows, next.revision);
+        overlay.prepare(&next, 0..1);
         assert_eq!(overlay.applied(), Revision(1));
         let Looked::Found(row) = overlay.look(id(), overlay.applied()) else { panic!("the first version is there") };
-        assert_eq!(row.stored.version.revision(), Revision(1));
-        overlay.publish(&next, &[]);
+        assert_eq!(row.stored().version.revision(), Revision(1));
+        overlay.publish(&next, 1);
         let Looked::Found(row) = overlay.look(id(), overlay.applied()) else { panic!("the second version is there") };
-        assert_eq!(row.stored.version.revision(), Revision(2));
+        assert_eq!(row.stored().version.revision(), Revision(2));
     }
 
     #[test]

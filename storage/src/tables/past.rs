@@ -21,6 +21,7 @@ use zyflow_machine::record::Retention;
 use super::entry::{Change, Row};
 use super::error::TablesError;
 use super::overlay::Base;
+use super::recorded::Recorded;
 use super::schema::{from_sql, to_sql};
 use super::shared::Shared;
 use super::{Tables, read};
@@ -32,6 +33,18 @@ pub struct Past {
     pub changes: Vec<Arc<Change>>,
     /// Nothing else happened as far as this revision, itself included.
     pub reached: Revision,
+}
+
+/// The same as memory keeps it.
+pub(crate) struct Recent {
+    pub(crate) changes: Vec<Arc<Recorded>>,
+    pub(crate) reached: Revision,
+}
+
+impl Recent {
+    fn decode(self) -> Past {
+        Past { changes: self.changes.iter().map(|entry| Arc::clone(entry.change())).collect(), reached: self.reached }
+    }
 }
 
 /// Where the recent changes begin and end.
@@ -64,9 +77,11 @@ impl Tables {
     /// # Errors
     /// A thread panicked before.
     pub fn recent_changes_from(&self, from: Revision, rows_max: usize) -> Result<Option<Past>, TablesError> {
-        let overlay = self.shared.overlay()?;
-        let is_kept = from >= oldest_event(overlay.retention());
-        Ok(if is_kept { overlay.recent_from(from, rows_max) } else { None })
+        let recent = {
+            let overlay = self.shared.overlay()?;
+            overlay.recent_from(from, rows_max).filter(|_| from >= oldest_event(overlay.retention()))
+        };
+        Ok(recent.map(Recent::decode))
     }
 
     /// What was applied up to `to`, newest first, about `rows_max` rows of it; `reached` is the oldest revision looked at.
@@ -103,7 +118,7 @@ impl Shared {
         };
         refuse_compacted(from, oldest_event(edge.retention))?;
         if let Some(recent) = recent {
-            return Ok(recent);
+            return Ok(recent.decode());
         }
         let connection = edge.base.readers.lease()?;
         let (rows, is_cut) = self.rows(&connection, FORWARD, (from, edge.flushed), rows_max)?;
@@ -121,9 +136,9 @@ impl Shared {
         if to < oldest {
             return Ok(Past { changes: Vec::new(), reached: oldest });
         }
-        let recent: Vec<_> = recent.into_iter().filter(|change| change.revision >= oldest).collect();
+        let recent: Vec<_> = recent.into_iter().filter(|change| change.revision() >= oldest).collect();
         if !recent.is_empty() {
-            return Ok(Past { changes: recent, reached: oldest.max(Revision(edge.flushed.0 + 1)) });
+            return Ok(Recent { changes: recent, reached: oldest.max(Revision(edge.flushed.0 + 1)) }.decode());
         }
         let to = to.min(edge.flushed);
         if to < oldest {

@@ -25,7 +25,7 @@ use rusqlite::Connection;
 use zyflow_machine::id::{EventId, RecordId, Revision};
 use zyflow_machine::view::{Stored, is_gone};
 
-use super::cache::{VersionCache, bytes_of, version_cache};
+use super::cache::{Cached, VersionCache, bytes_of, version_cache};
 use super::codec::Codec;
 use super::config::TablesConfig;
 use super::error::TablesError;
@@ -43,7 +43,7 @@ const UNKNOWN_PART: usize = 16;
 
 /// What was read of the past of one database.
 pub(crate) struct PastCache {
-    /// Versions, opened; mostly such as aren't the newest any more.
+    /// Versions, mostly such as aren't the newest any more.
     versions: VersionCache<EventId>,
     /// What the newest ones replaced, in the order of the writer, which alone adds to them.
     pub(crate) links: RwLock<Links>,
@@ -99,8 +99,8 @@ impl PastCache {
     }
 
     /// Keeps a version that was the newest until now.
-    pub(crate) fn keep(&self, replaced: &Arc<Stored>) {
-        self.versions.insert(replaced.version, Arc::clone(replaced));
+    pub(crate) fn keep(&self, replaced: Cached) {
+        self.versions.insert(replaced.version(), replaced);
     }
 }
 
@@ -176,7 +176,7 @@ impl TablesView {
 
 impl Then {
     fn new(siblings: Siblings, known: &KnownPast) -> Self {
-        let found = known.rows.iter().map(|row| (row.id, Arc::clone(&row.stored))).collect();
+        let found = known.rows.iter().map(|row| (row.outline().id, row.stored())).collect();
         Self { siblings, found }
     }
 
@@ -213,8 +213,10 @@ impl Reading<'_> {
                 Some(None) => then.siblings.remove(id),
                 // Whatever is newer by now, its chain leads back to what was asked for.
                 None => match self.base.cache.get(&id) {
-                    Some(stored) if stored.version.revision() <= at => drop(then.found.insert(id, stored)),
-                    Some(stored) => changed.push((id, stored.version)),
+                    Some(cached) if cached.version().revision() <= at => {
+                        then.found.insert(id, cached.into_stored());
+                    }
+                    Some(cached) => changed.push((id, cached.version())),
                     None => unknown.push(id),
                 },
             }
@@ -279,15 +281,18 @@ impl Reading<'_> {
     }
 
     fn opened(&mut self, id: RecordId, version: EventId) -> Result<Option<Arc<Stored>>, TablesError> {
-        if let Some(newest) = self.base.cache.get(&id).filter(|newest| newest.version == version) {
-            return Ok(Some(newest));
+        if let Some(newest) = self.base.cache.get(&id).filter(|newest| newest.version() == version) {
+            return Ok(Some(newest.into_stored()));
         }
-        if let Some(kept) = self.base.past.versions.get(&version) {
-            return Ok(Some(kept));
-        }
-        let Some(sealed) = read::version(self.connection()?, version)? else { return Ok(None) };
-        let stored = self.view.open(id, &sealed)?;
-        self.base.past.versions.insert(version, Arc::clone(&stored));
+        let stored = match self.base.past.versions.get(&version) {
+            Some(Cached::Decoded(kept)) => return Ok(Some(kept)),
+            Some(kept @ Cached::Encoded(..)) => kept.into_stored(),
+            None => {
+                let Some(sealed) = read::version(self.connection()?, version)? else { return Ok(None) };
+                self.view.open(id, &sealed)?
+            }
+        };
+        self.base.past.versions.insert(version, Cached::Decoded(Arc::clone(&stored)));
         Ok(Some(stored))
     }
 

@@ -13,12 +13,13 @@ use zyflow_machine::id::Revision;
 use super::codec::Codec;
 use super::config::TablesConfig;
 use super::database::{Database, chain, mark_damaged};
-use super::entry::{Change, Position};
+use super::entry::Position;
 use super::error::TablesError;
 use super::forget::Forgetting;
 use super::group::{Group, OpenGroup, ShownSize, Size};
 use super::kept::KeptDigests;
 use super::overlay::{Base, Overlay};
+use super::recorded::Recorded;
 use super::state::{SavedState, StoredMembership};
 
 /// Changes that a subscriber may be behind before it is told that it missed some: some ten milliseconds under full load.
@@ -55,7 +56,7 @@ pub(crate) struct Shared {
     pub(crate) applied: watch::Sender<Revision>,
     pub(crate) edited: watch::Sender<()>,
     pub(crate) flushed: watch::Sender<Revision>,
-    pub(crate) changes: broadcast::Sender<Arc<Change>>,
+    pub(crate) changes: broadcast::Sender<Arc<Recorded>>,
     fatal: watch::Sender<Option<Arc<TablesError>>>,
 }
 
@@ -195,8 +196,7 @@ impl Applier {
         let state = SavedState { position, membership: self.membership.clone(), machine };
         let sessions = self.machine.take_dirty_sessions();
         self.closed.push_back(Group {
-            changes: open.changes,
-            encoded: open.encoded,
+            entries: open.entries,
             size: open.size,
             state,
             sessions,

@@ -9,7 +9,8 @@ use rusqlite::Connection;
 use zyflow_machine::id::{EventId, RecordId, Revision, SessionId};
 use zyflow_machine::{Digest, Machine};
 
-use super::codec::{Body, Codec};
+use super::body::Body;
+use super::codec::Codec;
 use super::database::{self, Database, load_retention, load_state};
 use super::digest;
 use super::error::TablesError;

@@ -18,7 +18,8 @@ use zyflow_machine::event::Fact;
 use zyflow_machine::id::Revision;
 
 use super::Tables;
-use super::entry::{Change, Row};
+use super::entry::Row;
+use super::recorded::{Outline, Recorded};
 
 /// Which events.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,8 +40,8 @@ impl Interest {
         Self { types: types.iter().copied().collect() }
     }
 
-    fn wants(&self, row: &Row) -> bool {
-        self.types.contains(row.fact.name())
+    fn wants(&self, row: &Outline) -> bool {
+        self.types.contains(row.name)
     }
 }
 
@@ -64,12 +65,12 @@ pub enum News {
 /// A place on the bus.
 #[derive(Debug)]
 pub struct Subscription {
-    changes: broadcast::Receiver<Arc<Change>>,
+    changes: broadcast::Receiver<Arc<Recorded>>,
     interest: Interest,
     /// Up to here all was heard, or told to be missed.
     heard: Revision,
     /// Heard already, behind a gap that had to be told first.
-    pending: Option<Arc<Change>>,
+    pending: Option<Arc<Recorded>>,
 }
 
 impl Subscription {
@@ -113,18 +114,19 @@ impl Subscription {
     }
 
     /// Every entry is on the bus, so a revision that is left out was in a snapshot.
-    fn news(&mut self, change: Arc<Change>) -> Option<News> {
-        if change.revision <= self.heard {
+    fn news(&mut self, change: Arc<Recorded>) -> Option<News> {
+        if change.revision() <= self.heard {
             return None;
         }
-        let missed = change.revision.0 - self.heard.0 - 1;
+        let missed = change.revision().0 - self.heard.0 - 1;
         if missed > 0 {
             self.pending = Some(change);
             return Some(self.missed(missed));
         }
-        self.heard = change.revision;
-        let rows: Vec<Arc<Row>> = change.rows.iter().filter(|row| self.interest.wants(row)).cloned().collect();
-        (!rows.is_empty()).then_some(News::Events { revision: change.revision, rows })
+        self.heard = change.revision();
+        let wanted = change.outlines().iter().enumerate().filter(|(_, row)| self.interest.wants(row));
+        let rows: Vec<Arc<Row>> = wanted.map(|(at, _)| change.row(at)).collect();
+        (!rows.is_empty()).then_some(News::Events { revision: change.revision(), rows })
     }
 }
 

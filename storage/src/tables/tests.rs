@@ -5,6 +5,7 @@ pub(crate) mod harness;
 mod concurrent;
 mod crash;
 mod damage;
+mod encoded;
 mod forget;
 mod horizon;
 mod limits;

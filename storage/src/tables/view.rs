@@ -11,11 +11,13 @@ use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::record::Kind;
 use zyflow_machine::view::{Changed, Stored, View, is_gone};
 
+use super::cache::Cached;
 use super::codec::Codec;
 use super::error::TablesError;
 use super::overlay::{Base, Looked, LookedFamily};
 use super::pool::Pool;
 use super::read::{self, Head, SealedVersion};
+use super::recorded::{Outline, RecordedRow};
 use super::shared::Shared;
 use super::siblings::{Family, Siblings};
 
@@ -84,7 +86,7 @@ impl TablesView {
         };
         refuse_compacted(at, horizon)?;
         let (base, drops) = match looked {
-            Looked::Found(row) => return Ok(Some(Arc::clone(&row.stored))),
+            Looked::Found(row) => return Ok(Some(row.stored())),
             Looked::Gone => return Ok(None),
             Looked::Below { base, drops } => (base, drops),
         };
@@ -101,23 +103,38 @@ impl TablesView {
         base: &Base,
         drops: u64,
     ) -> Result<Option<Arc<Stored>>, TablesError> {
+        let keep = |stored: &Arc<Stored>| {
+            let overlay = self.shared.overlay()?;
+            if overlay.may_cache(id, drops) {
+                base.cache.insert(id, Cached::Decoded(Arc::clone(stored)));
+            }
+            Ok::<_, TablesError>(())
+        };
         let cached = base.cache.get(&id);
-        if let Some(stored) = cached.as_ref().filter(|stored| stored.version.revision() <= at) {
-            return Ok(Some(Arc::clone(stored)));
+        let is_cached = cached.is_some();
+        if let Some(cached) = cached.filter(|cached| cached.version().revision() <= at) {
+            let is_encoded = matches!(cached, Cached::Encoded(..));
+            let stored = cached.into_stored();
+            if is_encoded && self.asks_again(&stored) {
+                keep(&stored)?;
+            }
+            return Ok(Some(stored));
         }
         let connection = self.pool(base).lease()?;
-        if cached.is_none() {
+        if !is_cached {
             let Some(newest) = read::newest(&connection, id)? else { return Ok(None) };
             if newest.version.revision() <= at {
                 let stored = self.open(id, &newest)?;
-                let overlay = self.shared.overlay()?;
-                if overlay.may_cache(id, drops) {
-                    base.cache.insert(id, Arc::clone(&stored));
-                }
+                keep(&stored)?;
                 return Ok(Some(stored));
             }
         }
         read::at(&connection, id, at)?.map(|sealed| self.open(id, &sealed)).transpose()
+    }
+
+    /// Whether it is worth keeping decoded: apply reads a block to replace it.
+    fn asks_again(&self, stored: &Stored) -> bool {
+        self.lane == Lane::Query || stored.kind != Kind::Block
     }
 
     /// The places of a family at the view's revision.
@@ -140,12 +157,12 @@ impl TablesView {
             self.place(family.0, head, &mut siblings)?;
         }
         for row in rows {
-            let is_live = row.stored.record.is_some();
-            if is_gone(row.stored.version, is_live, horizon) {
+            let Outline { id, version, is_live, .. } = *row.outline();
+            if is_gone(version, is_live, horizon) {
                 // SQLite may not have heard of the deletion.
-                siblings.remove(row.id);
+                siblings.remove(id);
             } else {
-                siblings.set(row.id, &row.stored.order, is_live);
+                siblings.set(id, row.front().order, is_live);
             }
         }
         self.refuse_compacted_since(self.at)?;
@@ -179,7 +196,9 @@ impl TablesView {
             let ids: BTreeSet<RecordId> = read::changed(&connection, family.0, family.1, since)?.into_iter().collect();
             (ids, read::past(&connection, family.0, family.1, since)?)
         };
-        ids.extend(rows.iter().filter(|row| row.stored.version.revision() > since).map(|row| row.id));
+        ids.extend(
+            rows.iter().map(RecordedRow::outline).filter(|row| row.version.revision() > since).map(|row| row.id),
+        );
         let mut changed = Vec::with_capacity(ids.len());
         for id in ids {
             let now = self.version_at(id, self.at)?.filter(|now| now.version.revision() > since);
@@ -204,7 +223,11 @@ impl TablesView {
         };
         refuse_compacted(self.at, horizon)?;
         let is_it = |stored: &Stored| stored.order == order && stored.record.is_some();
-        let here = rows.iter().filter(|row| is_it(&row.stored)).map(|row| row.id).min();
+        let here = rows
+            .iter()
+            .filter(|row| row.outline().is_live && row.front().order == order)
+            .map(|row| row.outline().id)
+            .min();
         let place = self.shared.codec.place(kind, parent, order);
         let placed = {
             let connection = self.pool(&base).lease()?;

@@ -19,6 +19,7 @@ use zyflow_machine::Machine;
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::planted::{Bug, is_planted};
 
+use super::cache::Cached;
 use super::database::{self, Database};
 use super::error::TablesError;
 use super::flush::write_group;
@@ -35,7 +36,7 @@ const DROPPED_AT_ONCE: usize = 256;
 
 /// What a larger group replaces isn't kept among the past versions: at that rate they would be pushed out within seconds, for a sixth of this
 /// thread's time.
-const KEEPS_PAST_OPS_MAX: usize = 512;
+const KEEPS_PAST_OPS_MAX: usize = 1280;
 
 /// Where the answer to a job goes.
 pub(crate) type Reply<T> = SyncSender<Result<T, TablesError>>;
@@ -219,7 +220,7 @@ impl Writer {
         let heads = group.heads();
         write_group(&mut self.connection, &self.shared.codec, group, &heads)?;
         self.shared.config.commit_time.record(began.elapsed());
-        if let Some(retention) = group.encoded.iter().rev().find_map(|entry| entry.retention) {
+        if let Some(retention) = group.entries.iter().rev().find_map(|entry| entry.retention()) {
             self.purge.horizon = retention.horizon;
         }
         if let Some(forgetting) = &group.forgetting {
@@ -242,7 +243,7 @@ impl Writer {
         Ok(())
     }
 
-    /// Puts what is in SQLite now into the cache, before the overlay drops it; and what that replaces, which is opened already, among
+    /// Puts what is in SQLite now into the cache, before the overlay drops it; and what that replaces among
     /// the past versions: the recent past is what is asked for most.
     fn fill_cache(&self, group: &Group, heads: &[NewHead<'_>]) -> Result<(), TablesError> {
         let base = self.shared.overlay()?.base();
@@ -251,18 +252,19 @@ impl Writer {
             .links
             .write()
             .map_err(|_| TablesError::Poisoned)?
-            .extend(group.rows().map(|row| (row.columns.version, row.columns.previous)));
+            .extend(group.rows().map(|row| (row.outline.version, row.outline.previous)));
+        let cached = |row: GroupRow<'_>| Cached::Encoded(row.outline.version, row.front().bytes.into());
         if group.size.ops <= KEEPS_PAST_OPS_MAX {
             let mut newest = BTreeMap::new();
-            for GroupRow { row, .. } in group.rows() {
-                if let Some(replaced) = newest.insert(row.id, &row.stored).cloned().or_else(|| base.cache.peek(&row.id))
-                {
-                    base.past.keep(&replaced);
+            for row in group.rows() {
+                let id = row.outline.id;
+                if let Some(replaced) = newest.insert(id, row).map(cached).or_else(|| base.cache.peek(&id)) {
+                    base.past.keep(replaced);
                 }
             }
         }
         for head in heads {
-            base.cache.insert(head.id, Arc::clone(&head.newest.row.stored));
+            base.cache.insert(head.id, cached(head.newest));
         }
         Ok(())
     }

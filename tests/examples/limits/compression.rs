@@ -1,13 +1,16 @@
-//! What compression would save of a version. Each is sealed by itself, so each would have to be compressed by itself.
+//! What packing saves of a version, and what compression would save besides. Each is sealed by itself, so each would have to be compressed by itself.
+
+use std::sync::Arc;
 
 use miniz_oxide::deflate::compress_to_vec;
+use zyflow_machine::Level;
 use zyflow_machine::command::{Author, NewBlock, TaskField};
 use zyflow_machine::event::{Event, Fact, Provenance, RowChange};
 use zyflow_machine::evolve::evolve;
-use zyflow_machine::format;
 use zyflow_machine::id::{ClusterTime, EventId, RecordId};
 use zyflow_machine::record::{KIND_TASK, OrderKey, Status};
 use zyflow_machine::view::Stored;
+use zyflow_storage::tables::Recorded;
 
 const TEXT: &str = "] 2.3 Refuse a login after five wrong passwords within a minute\n";
 const NOTE: &str = "The counter belongs in the session store, so that every server sees it. Support asked for a way to lift the lock by hand, \
@@ -36,14 +39,16 @@ pub fn tell() -> anyhow::Result<()> {
     let mut current = None;
     for (nth, (name, fact)) in (1..).zip(facts) {
         let event = Event { id: EventId::from_u64(nth << 36), record: task, fact };
-        let RowChange { version, kind, parent, order, record, fact, .. } = evolve(event, current.as_ref())?;
-        let body = [format::encode_record(record.as_ref()), format::encode_fact(&fact), format::encode_provenance(&by)]
-            .concat();
+        let row = evolve(event, current.as_ref())?;
+        let at = |level| Recorded::new(row.version.revision(), vec![(row.clone(), Arc::new(by.clone()))], level);
+        let (whole, packed) = (at(Level::FIRST), at(Level::NEWEST));
         println!(
-            "{name}: {} bytes before it is sealed, {} if it were deflated",
-            body.len(),
-            compress_to_vec(&body, LEVEL).len()
+            "{name}: {} bytes whole, {} as it is stored before it is sealed, {} if it were deflated",
+            whole.bodies().len(),
+            packed.bodies().len(),
+            compress_to_vec(whole.bodies(), LEVEL).len()
         );
+        let RowChange { version, kind, parent, order, record, .. } = row;
         current = Some(Stored { version, kind, parent, order, record });
     }
     Ok(())

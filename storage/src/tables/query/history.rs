@@ -18,10 +18,10 @@ use zyflow_machine::record::Kind;
 use zyflow_machine::view::is_gone;
 
 use super::Version;
-use crate::tables::entry::Row;
 use crate::tables::error::TablesError;
 use crate::tables::overlay::Base;
 use crate::tables::read;
+use crate::tables::recorded::RecordedRow;
 use crate::tables::view::TablesView;
 
 /// The versions of a record, or of one and of those that belong to it, before SQLite is asked.
@@ -31,7 +31,7 @@ pub(super) struct History<'v> {
     /// The kinds of the records that belong to it and count too.
     kinds: &'v [Kind],
     /// Versions that SQLite may not have yet.
-    here: BTreeMap<EventId, Arc<Row>>,
+    here: BTreeMap<EventId, RecordedRow>,
     base: Arc<Base>,
     horizon: Revision,
 }
@@ -45,11 +45,11 @@ impl<'v> History<'v> {
         for kind in kinds {
             let (_, members) = overlay.look_members((*kind, record), at);
             for member in members {
-                rows.extend(overlay.look_chain(member.id, at).0);
+                rows.extend(overlay.look_chain(member.outline().id, at).0);
             }
         }
         let horizon = overlay.retention().horizon;
-        let here = rows.into_iter().map(|row| (row.stored.version, row)).collect();
+        let here = rows.into_iter().map(|row| (row.outline().version, row)).collect();
         Ok(Self { view, record, kinds, here, base, horizon })
     }
 
@@ -81,7 +81,7 @@ impl<'v> History<'v> {
             numbers.extend(read::family_versions(connection, *kind, self.record, at)?);
         }
         numbers.retain(|(version, _)| !self.here.contains_key(version));
-        numbers.extend(self.here.values().map(|row| (row.stored.version, row.id)));
+        numbers.extend(self.here.iter().map(|(version, row)| (*version, row.outline().id)));
         numbers.sort_unstable_by_key(|(version, _)| Reverse(*version));
         let mut behind = BTreeSet::new();
         numbers.retain(|(version, id)| version.revision() > self.horizon || behind.insert(*id));
@@ -91,12 +91,8 @@ impl<'v> History<'v> {
     /// A version; `None` = the history has let go of it since its number was read.
     fn opened(&self, connection: &Connection, version: EventId, id: RecordId) -> Result<Option<Version>, TablesError> {
         if let Some(row) = self.here.get(&version) {
-            return Ok(Some(Version {
-                version,
-                stored: Arc::clone(&row.stored),
-                fact: row.fact.clone(),
-                provenance: Arc::clone(&row.provenance),
-            }));
+            let row = Arc::unwrap_or_clone(row.row());
+            return Ok(Some(Version { version, stored: row.stored, fact: row.fact, provenance: row.provenance }));
         }
         let shared = self.view.shared();
         let Some(sealed) = read::version(connection, version)? else {

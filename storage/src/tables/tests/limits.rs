@@ -70,7 +70,7 @@ fn a_backlog_of_large_rows_is_bounded_by_bytes() {
         assert!(waiting.recv_timeout(Duration::from_millis(300)).is_err(), "a megabyte is waiting");
         assert!(
             tables.backlog_ops() < 80,
-            "that is about sixteen notes of 16 KB, kept four times: {}",
+            "that is about sixteen notes of 16 KB, counted four times: {}",
             tables.backlog_ops()
         );
         durable.send_replace(Some(u64::MAX));
@@ -134,8 +134,8 @@ fn a_subscriber_gets_what_is_applied_and_is_told_what_it_missed() {
     let mut changes = node.tables().subscribe();
     let (_, _, tasks) = populate(&mut node, 2);
     let first = changes.try_recv().unwrap();
-    assert_eq!((first.revision, first.rows.len()), (Revision(1), 1));
-    assert_eq!(changes.try_recv().unwrap().rows.len(), 3);
+    assert_eq!((first.revision(), first.outlines().len()), (Revision(1), 1));
+    assert_eq!(changes.try_recv().unwrap().change().rows.len(), 3);
     assert!(matches!(changes.try_recv(), Err(TryRecvError::Empty)));
     for _ in 0..600 {
         node.run(note(tasks[0], "a"));

@@ -66,7 +66,7 @@ fn busy() -> (Node, Vec<RecordId>, Vec<Arc<Change>>) {
     }
     let mut seen = Vec::new();
     while let Ok(change) = changes.try_recv() {
-        seen.push(change);
+        seen.push(Arc::clone(change.change()));
     }
     seen.retain(|change| !change.rows.is_empty());
     (node, tasks, seen)
@@ -89,7 +89,7 @@ fn what_happened_is_the_same_in_memory_in_sqlite_and_half_in_each() {
     check(&node, &seen);
     let mut changes = node.tables().subscribe();
     stamped(&mut node, 1000, vec![note(tasks[1], "43")]);
-    let both: Vec<_> = seen.iter().cloned().chain([changes.try_recv().unwrap()]).collect();
+    let both: Vec<_> = seen.iter().cloned().chain([Arc::clone(changes.try_recv().unwrap().change())]).collect();
     check(&node, &both);
     assert_eq!(notes(&node.tables().recent_changes_from(Revision(43), 1).unwrap().unwrap().changes), [(43, tasks[1])]);
     assert_eq!(node.reopen().unwrap(), 1, "the last entry is applied again");

@@ -1,0 +1,216 @@
+//! An applied entry as memory keeps it: its rows encoded, side by side in one buffer.
+//!
+//! A decoded row lies in a dozen allocations. To keep those until another thread has written the row costs more than deciding it did, as each is
+//! fetched from memory again to be freed and to be reused. So apply encodes the rows while they are in the processor's cache and frees them at once;
+//! whoever wants one decodes it (docs/decisions.md#4).
+
+use std::ops::Range;
+use std::sync::{Arc, OnceLock};
+
+use zyflow_machine::Level;
+use zyflow_machine::event::{Provenance, RowChange};
+use zyflow_machine::id::{ClusterTime, EventId, RecordId, Revision};
+use zyflow_machine::record::{Kind, Record, Retention};
+use zyflow_machine::view::Stored;
+
+use super::body::{self, Body, Front};
+use super::entry::{Change, Row, text_bytes};
+use super::flush::{moves, status_of};
+use super::packed;
+
+/// Room for a body besides its texts.
+const USUAL_BYTES: usize = 160;
+
+/// Bytes that a row takes in memory besides its texts, roughly, once somebody has decoded it.
+const FIXED_BYTES: usize = 1024;
+
+/// An entry of more rows keeps them decoded too: a watcher would hold up the thread that keeps the cluster together for over a millisecond.
+const DECODED_LATER_MAX: usize = 1024;
+
+const ENCODED_HERE: &str = "invariant: this process has encoded it";
+
+/// What one applied entry changed. [`Recorded::outlines`] cost nothing to look at; [`Recorded::change`] has everything.
+#[derive(Debug)]
+pub struct Recorded {
+    revision: Revision,
+    time: Option<ClusterTime>,
+    outlines: Vec<Outline>,
+    /// Not sealed yet.
+    bodies: Vec<u8>,
+    retention: Option<Retention>,
+    decoded: OnceLock<Arc<Change>>,
+}
+
+/// What is known of a row without decoding it.
+#[derive(Debug)]
+pub struct Outline {
+    /// Which record.
+    pub id: RecordId,
+    /// Its kind.
+    pub kind: Kind,
+    /// What it belongs to.
+    pub parent: RecordId,
+    /// The type of the event: one of `Fact::NAMES`.
+    pub name: &'static str,
+    /// Whether it changes nothing but the runtime state of a task.
+    pub is_runtime_only: bool,
+    /// Whether it may give the record another order, or bring it back.
+    pub is_moved: bool,
+    pub(crate) version: EventId,
+    pub(crate) previous: Option<EventId>,
+    pub(crate) status: Option<u8>,
+    pub(crate) is_live: bool,
+    body: Range<usize>,
+}
+
+/// One row of an entry.
+#[derive(Clone)]
+pub(crate) struct RecordedRow {
+    entry: Arc<Recorded>,
+    at: usize,
+}
+
+impl Recorded {
+    /// The rows that the machine has made at a revision, in version order, in the format that `level` allows.
+    #[must_use]
+    pub fn new(revision: Revision, rows: Vec<(RowChange, Arc<Provenance>)>, level: Level) -> Self {
+        let room = rows.iter().map(|(row, _)| USUAL_BYTES + text_bytes(row.record.as_ref())).sum();
+        let mut bodies = Vec::with_capacity(room);
+        let mut retention = None;
+        let outlines = rows.iter().map(|(row, provenance)| {
+            let start = bodies.len();
+            let record = row.record.as_ref();
+            let lies = body::append(&mut bodies, row.kind, row.parent, &row.order, (record, &row.fact, provenance));
+            if level >= packed::SINCE {
+                packed::pack(&mut bodies, start, &lies);
+            }
+            if let Some(Record::Retention(said)) = record {
+                retention = Some(*said);
+            }
+            Outline {
+                id: row.id,
+                kind: row.kind,
+                parent: row.parent,
+                name: row.fact.name(),
+                is_runtime_only: row.fact.is_runtime_only(),
+                is_moved: moves(&row.fact),
+                version: row.version,
+                previous: row.previous,
+                status: status_of(record),
+                is_live: record.is_some(),
+                body: start..bodies.len(),
+            }
+        });
+        let outlines = outlines.collect();
+        let time = rows.first().map(|(_, provenance)| provenance.time);
+        let decoded = if rows.len() > DECODED_LATER_MAX {
+            OnceLock::from(Arc::new(Change { revision, rows: rows.into_iter().map(to_row).collect() }))
+        } else {
+            OnceLock::new()
+        };
+        Self { revision, time, outlines, bodies, retention, decoded }
+    }
+
+    /// The entry's revision.
+    #[must_use]
+    pub fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    /// The time of all its events; `None` = it has none.
+    #[must_use]
+    pub fn time(&self) -> Option<ClusterTime> {
+        self.time
+    }
+
+    /// One for each row, in version order.
+    #[must_use]
+    pub fn outlines(&self) -> &[Outline] {
+        &self.outlines
+    }
+
+    /// All of it, decoded once for all who ask.
+    #[must_use]
+    pub fn change(&self) -> &Arc<Change> {
+        let rows = || self.outlines.iter().map(|outline| self.decode(outline)).collect();
+        self.decoded.get_or_init(|| Arc::new(Change { revision: self.revision, rows: rows() }))
+    }
+
+    /// The row of one of its outlines, by its number.
+    ///
+    /// # Panics
+    /// Where it has no such row.
+    #[must_use]
+    pub fn row(&self, at: usize) -> Arc<Row> {
+        self.decoded.get().map_or_else(|| self.decode(&self.outlines[at]), |change| Arc::clone(&change.rows[at]))
+    }
+
+    /// Its rows as SQLite gets them, one after the other, not sealed yet.
+    #[must_use]
+    pub fn bodies(&self) -> &[u8] {
+        &self.bodies
+    }
+
+    /// The retention from here on, where the entry is about that.
+    pub(crate) fn retention(&self) -> Option<Retention> {
+        self.retention
+    }
+
+    /// What SQLite gets of one of its rows, not sealed yet.
+    pub(crate) fn body(&self, outline: &Outline) -> &[u8] {
+        &self.bodies[outline.body.clone()]
+    }
+
+    /// The version in one of its rows, still encoded.
+    pub(crate) fn front(&self, outline: &Outline) -> Front<'_> {
+        Front::of(packed::beginning(self.body(outline))).expect(ENCODED_HERE)
+    }
+
+    /// Bytes that it takes in memory, roughly, once it is decoded: then a new text stands in the record and in the fact, too.
+    pub(crate) fn bytes(&self) -> usize {
+        self.outlines.len() * FIXED_BYTES + self.bodies.capacity() + 2 * self.bodies.len()
+    }
+
+    fn decode(&self, outline: &Outline) -> Arc<Row> {
+        let plain = packed::unpack(self.body(outline).to_vec()).expect(ENCODED_HERE);
+        Arc::new(Body::from_plain(plain).row(outline.version, outline.id, outline.previous).expect(ENCODED_HERE))
+    }
+}
+
+impl Outline {
+    /// Whether the record has its place among its siblings as before, and lives as before.
+    pub(crate) fn keeps_place(&self) -> bool {
+        self.previous.is_some() && self.is_live && !self.is_moved
+    }
+}
+
+impl RecordedRow {
+    pub(crate) fn new(entry: &Arc<Recorded>, at: usize) -> Self {
+        Self { entry: Arc::clone(entry), at }
+    }
+
+    pub(crate) fn outline(&self) -> &Outline {
+        &self.entry.outlines[self.at]
+    }
+
+    pub(crate) fn front(&self) -> Front<'_> {
+        self.entry.front(self.outline())
+    }
+
+    pub(crate) fn stored(&self) -> Arc<Stored> {
+        match self.entry.decoded.get() {
+            Some(change) => Arc::clone(&change.rows[self.at].stored),
+            None => Arc::new(self.front().stored(self.outline().version).expect(ENCODED_HERE)),
+        }
+    }
+
+    pub(crate) fn row(&self) -> Arc<Row> {
+        self.entry.row(self.at)
+    }
+}
+
+fn to_row((change, provenance): (RowChange, Arc<Provenance>)) -> Arc<Row> {
+    let RowChange { version, id, kind, parent, order, record, previous, fact } = change;
+    let stored = Arc::new(Stored { version, kind, parent, order, record });
+    Arc::new(Row { id, stored, previous, fact, provenance })
+}

@@ -1,0 +1,69 @@
+//! Rows that are kept encoded, in memory and in SQLite, read as they were made.
+
+use std::sync::Arc;
+
+use rusqlite::{Connection, OpenFlags};
+use zyflow_machine::Level;
+use zyflow_machine::command::{Body, TaskField};
+use zyflow_machine::event::Fact;
+use zyflow_machine::id::RecordId;
+use zyflow_machine::view::View;
+
+use super::harness::{Model, Node, note, populate};
+
+const NOTE: &str = "The rakes are in the shed behind the greenhouse. Ask the gardener for its key, and bring it back before the gate closes at six.";
+
+/// The bytes that SQLite has of the newest version.
+fn newest_bytes(node: &Node) -> usize {
+    node.tables().flush().unwrap();
+    let connection = Connection::open_with_flags(node.database(), OpenFlags::SQLITE_OPEN_READ_ONLY).unwrap();
+    let newest = "SELECT body FROM versions ORDER BY version DESC LIMIT 1";
+    connection.query_row(newest, [], |row| row.get::<_, Vec<u8>>(0)).unwrap().len()
+}
+
+/// At the first level the first release may come back, which reads no packed body.
+#[test]
+fn a_new_text_is_stored_once_from_level_4_on() {
+    let mut node = Node::new(|_| {});
+    let (_, _, tasks) = populate(&mut node, 2);
+    node.run(note(tasks[0], NOTE));
+    let whole = newest_bytes(&node);
+    node.run(Body::RaiseLevel { to: Level(4) });
+    node.run(note(tasks[1], NOTE));
+    let packed = newest_bytes(&node);
+    assert!(whole > 2 * NOTE.len() && packed < whole - NOTE.len() * 3 / 4, "{packed} of {whole} bytes");
+}
+
+#[test]
+fn a_packed_row_reads_the_same_from_the_overlay_the_cache_and_sqlite() {
+    let mut node = Node::new(|_| {});
+    node.run(Body::RaiseLevel { to: Level(4) });
+    let (_, _, tasks) = populate(&mut node, 2);
+    node.run(note(tasks[0], NOTE));
+    node.run(note(tasks[0], &NOTE.to_uppercase()));
+    let mut model = Model::default();
+    for entry in &node.log {
+        model.apply(entry);
+    }
+    let check = |node: &Node| {
+        for (revision, map) in &model.past {
+            model.assert_same_at(*revision, map, node.tables());
+        }
+        let history = node.view().history(tasks[0]).unwrap();
+        assert_eq!(history[1].fact, Fact::TaskSet { fields: vec![TaskField::Note(NOTE.to_owned())], mark: None });
+    };
+    check(&node);
+    assert_eq!(node.assert_digests_equal(), model.digest());
+    check(&node);
+    assert_eq!(node.reopen().unwrap(), 0);
+    check(&node);
+}
+
+#[test]
+fn a_record_in_the_cache_is_decoded_once_for_all_readers() {
+    let mut node = Node::new(|_| {});
+    let (_, _, tasks) = populate(&mut node, 1);
+    node.tables().flush().unwrap();
+    let read = |task: RecordId| node.view().get(task).unwrap().unwrap();
+    assert!(Arc::ptr_eq(&read(tasks[0]), &read(tasks[0])));
+}
