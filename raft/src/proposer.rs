@@ -45,7 +45,7 @@ pub const COMMANDS_PER_ENTRY_MAX: usize = 1024;
 /// Records that the commands of one write may change before it takes no further one. It keeps writes short where commands are large, so that the
 /// queue moves evenly and its [`pace`] can be known.
 pub const CHANGES_PER_WRITE_MAX: usize = 1024;
-/// The same for one entry. A node has all rows of an entry decoded at once, and so few of them stay in the processor's cache.
+/// The same for one entry. A node has all rows of an entry decoded at once; this many still fit the processor's cache.
 pub const CHANGES_PER_ENTRY_MAX: usize = 256;
 /// Entries in one write.
 pub const ENTRIES_PER_WRITE_MAX: usize = 4;

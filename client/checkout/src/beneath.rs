@@ -169,8 +169,8 @@ impl Root {
         Ok((Folder { dir }, made))
     }
 
-    /// Finds the folder of a synced file, to look at what lies in it; it can't be synced. Unlike opening, that doesn't wake the thread that watches
-    /// each folder on the way.
+    /// Finds the folder of a synced file, for lookups only: [`Folder::sync`] fails on it. Unlike opening each folder on the way, this doesn't wake
+    /// the thread that watches them.
     ///
     /// # Errors
     /// As [`Root::folder`].

@@ -39,12 +39,12 @@ use crate::config::millis;
 /// less than anybody wants to wait for a half-dead peer.
 const APPEND_ANSWER_DEADLINE: Duration = Duration::from_secs(3);
 
-/// How long news of a commit alone waits for entries to go with, for each request with entries that has followed the one before closely. openraft
+/// How long a new commit index waits for entries to go with; the wait grows by this much with each append that closely follows the last. openraft
 /// sends it as soon as a majority has an entry; under load that is a wake-up and an answer more on every follower, just before the next entry comes.
 /// Followers apply so much later. A single save is applied everywhere at once.
 const COMMIT_HELD: Duration = Duration::from_millis(1);
 
-/// And how long at most.
+/// The longest that a new commit index waits.
 const COMMIT_HELD_MAX: Duration = Duration::from_millis(6);
 
 /// Entries follow each other closely within this time.
