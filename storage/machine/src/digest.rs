@@ -32,15 +32,6 @@ impl Digest {
         Self::of_encoded_row(id, &format::encode_record(Some(record)))
     }
 
-    /// The same as [`Self::of_row`], with a buffer that is used again.
-    pub(crate) fn of_row_in(buffer: &mut Vec<u8>, id: RecordId, record: &Record) -> Self {
-        buffer.clear();
-        buffer.push(b'R');
-        buffer.extend_from_slice(&id.to_u64().to_be_bytes());
-        format::append_record(buffer, Some(record));
-        Self::of_hash(blake3::hash(buffer))
-    }
-
     /// What a live record adds, by its bytes as [`format::encode_record`] makes them; for rows that are stored encoded.
     #[must_use]
     pub fn of_encoded_row(id: RecordId, encoded: &[u8]) -> Self {

@@ -19,7 +19,6 @@ use crate::event::{Fact, Provenance};
 use crate::level::Level;
 use crate::outcome::Outcome;
 use crate::record::Record;
-use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -197,34 +196,8 @@ pub(crate) fn encode<T: Serialize>(version: u16, value: &T) -> Vec<u8> {
 
 fn append<T: Serialize>(bytes: &mut Vec<u8>, version: u16, value: &T) {
     bytes.extend_from_slice(&version.to_be_bytes());
-    postcard::serialize_with_flavor(value, Appending(bytes))
+    *bytes = postcard::to_extend(value, std::mem::take(bytes))
         .expect("invariant: memory is the only sink and every length is known");
-}
-
-/// Postcard's own sinks call `memcpy` for each number, and most numbers are one byte long.
-struct Appending<'b>(&'b mut Vec<u8>);
-
-impl Flavor for Appending<'_> {
-    type Output = ();
-
-    #[inline]
-    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        match bytes {
-            [byte] => self.0.push(*byte),
-            _ => self.0.extend_from_slice(bytes),
-        }
-        Ok(())
-    }
-
-    #[inline]
-    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
-        self.0.push(byte);
-        Ok(())
-    }
-
-    fn finalize(self) -> postcard::Result<()> {
-        Ok(())
-    }
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(what: &'static str, known: u16, bytes: &[u8]) -> Result<T, FormatError> {

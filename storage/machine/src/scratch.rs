@@ -13,6 +13,7 @@ use crate::decide::{Decided, Halt};
 use crate::digest::Digest;
 use crate::event::{Event, Fact, RowChange};
 use crate::evolve::evolve;
+use crate::format;
 use crate::id::{EventId, ORDINALS_MAX, RecordId, Revision};
 use crate::order_key::fold;
 use crate::outcome::Reject;
@@ -93,7 +94,10 @@ impl<'v, V: View> Scratch<'v, V> {
     /// Each record that the command touched counts as it is now and not as it was, however often it was touched.
     fn digest_after(&mut self, mut digest: Digest) -> Digest {
         let mut of = |id, stored: &Stored| {
-            stored.record.as_ref().map_or(Digest::ZERO, |record| Digest::of_row_in(&mut self.encoded, id, record))
+            let Some(record) = &stored.record else { return Digest::ZERO };
+            self.encoded.clear();
+            format::append_record(&mut self.encoded, Some(record));
+            Digest::of_encoded_row(id, &self.encoded)
         };
         for (&id, before) in &self.before {
             if let Some(before) = before {
