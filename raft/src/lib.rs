@@ -73,7 +73,7 @@ pub use error::{Fate, MembershipError, ProposeError, Reach, ReadError, StartErro
 pub use keys::{KeyHolder, KeysAsked, KeysHeld};
 pub use levels::MemberLevel;
 pub use membership::PROMOTE_LAG_MAX;
-pub use proposer::{COMMANDS_PER_ENTRY_MAX, WRITES_IN_FLIGHT};
+pub use proposer::{CHANGES_PER_ENTRY_MAX, WRITES_IN_FLIGHT};
 pub use standing::Standing;
 pub use status::{Role, Status};
 pub use zyflow_storage::types::{NodeId, NodeInfo};

@@ -16,7 +16,7 @@
 //!
 //! A command whose turn won't come in its caller's time is refused at once, by the [`pace`] at which the queue empties.
 //!
-//! Not here: permissions. They will be checked where commands enter the queue of the leader.
+//! Permissions are checked before a command comes here (`node`, `rights`).
 
 pub(crate) mod answer;
 pub(crate) mod batch;
@@ -40,8 +40,6 @@ pub(crate) use run::Proposer;
 /// Writes under way at once. Measured (`examples/propose_cost`): with one, the log idles while the outcome travels; more
 /// than two only make entries smaller.
 pub const WRITES_IN_FLIGHT: usize = 2;
-/// Commands in one entry: a full one is applied in a few milliseconds, so that heartbeats get their turn.
-pub const COMMANDS_PER_ENTRY_MAX: usize = 1024;
 /// Records that the commands of one write may change before it takes no further one. It keeps writes short where commands are large, so that the
 /// queue moves evenly and its [`pace`] can be known.
 pub const CHANGES_PER_WRITE_MAX: usize = 1024;

@@ -22,8 +22,8 @@ use zyflow_storage::types::TypeConfig;
 use super::batch::{SealedBatch, Sealer};
 use super::forward::{ForwardLink, fate_of, retry_or_lose};
 use super::{
-    Answer, CHANGES_PER_ENTRY_MAX, CHANGES_PER_WRITE_MAX, COMMANDS_PER_ENTRY_MAX, ENTRIES_PER_WRITE_MAX,
-    PROPOSALS_WAITING_MAX, Proposal, RETRY_PAUSE,
+    Answer, CHANGES_PER_ENTRY_MAX, CHANGES_PER_WRITE_MAX, ENTRIES_PER_WRITE_MAX, PROPOSALS_WAITING_MAX, Proposal,
+    RETRY_PAUSE,
 };
 use crate::error::{Fate, ProposeError};
 use crate::handover::HANDOVER_DEADLINE;
@@ -324,18 +324,17 @@ impl Proposer {
         let stamped = ClusterTime(self.shared.peers.now_ms());
         let (mut batches, mut changes) = (Vec::new(), 0);
         while batches.len() < ENTRIES_PER_WRITE_MAX && changes < CHANGES_PER_WRITE_MAX && !self.waiting.is_empty() {
-            let count = self.waiting.len().min(COMMANDS_PER_ENTRY_MAX);
-            let mut proposals = Vec::with_capacity(count);
+            let mut proposals = Vec::with_capacity(self.waiting.len().min(CHANGES_PER_ENTRY_MAX));
             let full_at = CHANGES_PER_WRITE_MAX.min(changes + CHANGES_PER_ENTRY_MAX);
-            while proposals.len() < count
-                && changes < full_at
+            while changes < full_at
                 && let Some(proposal) = self.waiting.pop_front()
             {
                 let patience = proposal.ticket.deadline.saturating_duration_since(now);
                 if let Some(overloaded) = self.shared.pace().refusal_of_late(patience, now) {
                     proposal.ticket.answer(Answer::Error(overloaded));
                 } else if !proposal.ticket.is_abandoned() && proposal.ticket.phase.submit() {
-                    changes += changes_in(&proposal.command.body);
+                    // Also an empty command takes room.
+                    changes += changes_in(&proposal.command.body).max(1);
                     proposals.push(proposal);
                 }
             }

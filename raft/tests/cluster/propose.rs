@@ -7,7 +7,7 @@ use tokio::time::{Instant, timeout};
 use zyflow_machine::command::{Body, Scope, TaskField};
 use zyflow_machine::id::Revision;
 use zyflow_machine::outcome::{Outcome, Reject};
-use zyflow_raft::{Fate, MembershipError, ProposeError};
+use zyflow_raft::{CHANGES_PER_ENTRY_MAX, Fate, MembershipError, ProposeError};
 
 use super::support::{Cluster, accepted, all, command, numbered, project, soon, steady, until};
 
@@ -50,6 +50,24 @@ async fn a_thousand_at_once_are_all_answered_in_few_entries() {
     let entries = after.entries_sealed - before.entries_sealed;
     assert!(entries < 250, "{entries} entries for 1000 commands is no group commit");
     cluster.settle().await;
+}
+
+/// On one thread all commands wait before the proposer takes the first.
+#[tokio::test]
+async fn an_entry_takes_no_further_command_once_it_is_full() {
+    let cluster = Cluster::start_with(steady).await;
+    let consensus = cluster.node(cluster.leader().await).consensus().clone();
+    for (changes, commands_max) in [(0, CHANGES_PER_ENTRY_MAX), (CHANGES_PER_ENTRY_MAX / 4, 4)] {
+        let before = consensus.counts().entries_sealed;
+        let proposals = (0..4 * commands_max).map(|nth| {
+            let bodies = (0..changes).map(|at| project(&format!("project {nth} {at}")).body).collect();
+            let consensus = consensus.clone();
+            async move { consensus.propose(command(Body::Group { bodies }), soon()).await }
+        });
+        assert!(all(proposals).await.iter().all(Result::is_ok));
+        let entries = consensus.counts().entries_sealed - before;
+        assert!(entries >= 4, "{entries} entries for four times {commands_max} commands of {changes} changes");
+    }
 }
 
 /// A rollback is refused behind other commands of its entry, so none may ever be put there.
