@@ -204,3 +204,19 @@ impl Cluster for NodeCluster {
         touched
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// A checkout that takes a past text for gone merges without it, and brings deleted lines back.
+    #[test]
+    fn only_a_revision_that_is_gone_for_good_counts_as_not_kept() {
+        let (revision, later) = (Revision(5), Revision(9));
+        let is_not_kept = |error| matches!(read_error(error), ClusterError::NotKept(_));
+        assert!(is_not_kept(TablesError::Compacted { revision, horizon: later }));
+        assert!(is_not_kept(TablesError::Undone { revision, cut: Revision(1), at: later }));
+        assert!(!is_not_kept(TablesError::Future { revision: later, applied: revision }));
+        assert!(!is_not_kept(TablesError::Stopped));
+    }
+}
