@@ -75,7 +75,7 @@ pub use error::TablesError;
 pub use forget::{Forgetting, TextsFound};
 pub use kept::Digests;
 pub use past::Past;
-pub use query::{Found, TaskFilter, Version};
+pub use query::{Found, Listed, TaskFilter, Version};
 pub use ranges::{RANGE_PARTS_MAX, RangeDigest};
 pub use recorded::{Outline, Recorded};
 pub use sql::{ExportTable, SqlAnswer, SqlError, SqlLimits, SqlRows, SqlValue};

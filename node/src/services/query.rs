@@ -23,7 +23,7 @@ use zyflow_machine::record::{Kind, Record, Status as MachineStatus};
 use zyflow_machine::view::{Stored, View};
 use zyflow_raft::Consistency;
 use zyflow_spec::{BlockKind, Content};
-use zyflow_storage::tables::{TablesView, TaskFilter};
+use zyflow_storage::tables::{Listed, TablesView, TaskFilter};
 
 use crate::cache::{Answers, Asked, Levels, depends_on_clock};
 use crate::rights::allowed::Sight;
@@ -263,8 +263,8 @@ impl Reader<'_> {
         found.truncate(limit);
         let mut names = BTreeMap::new();
         let (mut tasks, mut bytes) = (Vec::new(), 0);
-        for found in &found {
-            let Some(task) = self.with_names(found, &mut names)? else { continue };
+        for listed in &found {
+            let Some(task) = self.with_names(listed, &mut names)? else { continue };
             bytes += task.encoded_len() + TASK_HEAD_BYTES;
             if bytes > TASKS_BYTES_MAX {
                 return Ok(v1::TaskList { tasks, truncated: true });
@@ -276,7 +276,8 @@ impl Reader<'_> {
 
     fn task(&self, id: RecordId) -> Result<v1::Task, ApiError> {
         let found = self.live(id, Kind::Block, "task")?;
-        let task = self.with_names(&found, &mut BTreeMap::new())?;
+        let below = self.view.block_after(&found.1).map_err(|error| tables_error(&error))?;
+        let task = self.with_names(&Listed { task: found, below }, &mut BTreeMap::new())?;
         task.filter(|task| {
             task.block.as_ref().and_then(|block| block.record.as_ref()).is_some_and(|block| block.task.is_some())
         })
@@ -286,7 +287,7 @@ impl Reader<'_> {
     /// A task with the path of its change and the name of its project; `None` if any of them is gone.
     fn with_names(
         &self,
-        found: &Found,
+        Listed { task: found, below }: &Listed,
         names: &mut BTreeMap<RecordId, Option<Names>>,
     ) -> Result<Option<v1::Task>, ApiError> {
         let parent = found.1.parent;
@@ -294,7 +295,6 @@ impl Reader<'_> {
             slot.insert(self.names(parent)?);
         }
         let Some(Some(names)) = names.get(&parent) else { return Ok(None) };
-        let below = self.view.block_after(&found.1).map_err(|error| tables_error(&error))?;
         Ok(block(found).map(|block| v1::Task {
             title_rest: below.as_deref().and_then(title_rest).unwrap_or_default(),
             block: Some(block),

@@ -42,6 +42,15 @@ pub struct TaskFilter {
     pub limit: Option<usize>,
 }
 
+/// A task in a list.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Listed {
+    /// The task.
+    pub task: Found,
+    /// What [`TablesView::block_after`] gives for it.
+    pub below: Option<Arc<Stored>>,
+}
+
 /// A version of a record with what made it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Version {
@@ -118,7 +127,7 @@ impl TablesView {
         self.live(Kind::Block, change)
     }
 
-    /// The block that comes right after one of a change.
+    /// The block that comes right after one of a change. Of the past that may take a read from SQLite, so lists bring theirs along.
     ///
     /// # Errors
     /// The tables can't be read.
@@ -139,37 +148,40 @@ impl TablesView {
     ///
     /// # Errors
     /// The tables can't be read.
-    pub fn tasks(&self, filter: &TaskFilter) -> Result<Vec<Found>, TablesError> {
+    pub fn tasks(&self, filter: &TaskFilter) -> Result<Vec<Listed>, TablesError> {
         let wanted = Wanted::new(filter);
         let limit = filter.limit.unwrap_or(usize::MAX);
         let mut tasks = Vec::new();
         for change in self.changes_of(filter)? {
-            let mut blocks = self.blocks(change)?;
-            if let Some(now) = filter.ready_at {
-                blocks = self.ready(blocks, now)?;
-            }
-            for (id, stored) in blocks {
+            let blocks = self.blocks(change)?;
+            let places = match filter.ready_at {
+                Some(now) => self.ready(&blocks, now)?,
+                None => (0..blocks.len()).collect(),
+            };
+            for place in places {
                 if tasks.len() >= limit && filter.ready_at.is_none() {
                     return Ok(tasks);
                 }
-                if wanted.matches(&stored) && self.holds_searched(&wanted, id, &stored)? {
-                    tasks.push((id, stored));
+                let (id, stored) = &blocks[place];
+                if wanted.matches(stored) && self.holds_searched(&wanted, *id, stored)? {
+                    let below = blocks.get(place + 1).map(|(_, below)| Arc::clone(below));
+                    tasks.push(Listed { task: (*id, Arc::clone(stored)), below });
                 }
             }
         }
         if filter.ready_at.is_some() {
-            tasks.sort_by_key(|(_, stored)| urgency(stored));
+            tasks.sort_by_key(|listed| urgency(&listed.task.1));
             tasks.truncate(limit);
         }
         Ok(tasks)
     }
 
-    /// Of the blocks of one change, the tasks that somebody can begin.
-    fn ready(&self, blocks: Vec<Found>, now: ClusterTime) -> Result<Vec<Found>, TablesError> {
-        let leaves = leaves(&blocks);
+    /// Where among the blocks of one change the tasks are that somebody can begin.
+    fn ready(&self, blocks: &[Found], now: ClusterTime) -> Result<Vec<usize>, TablesError> {
+        let leaves = leaves(blocks);
         let mut ready = Vec::new();
-        for ((id, stored), is_leaf) in blocks.into_iter().zip(leaves) {
-            let Some(task) = task_of(&stored) else { continue };
+        for (place, ((_, stored), is_leaf)) in blocks.iter().zip(leaves).enumerate() {
+            let Some(task) = task_of(stored) else { continue };
             let is_free = task.claim.value.as_ref().is_none_or(|claim| !claim.holds_at(now));
             if !is_leaf || !is_free || task.status.value != Status::Todo {
                 continue;
@@ -181,7 +193,7 @@ impl TablesView {
                     blocker.is_some_and(|stored| task_of(&stored).is_some_and(|task| task.status.value.is_open()));
             }
             if !is_waiting {
-                ready.push((id, stored));
+                ready.push(place);
             }
         }
         Ok(ready)

@@ -13,7 +13,7 @@ use crate::tables::overlay::Base;
 use crate::tables::siblings::Siblings;
 use crate::tables::tests::harness::{Node, edit, insert_first, note, populate};
 use crate::tables::view::TablesView;
-use crate::tables::{Found, TablesConfig, TablesError};
+use crate::tables::{Found, TablesConfig, TablesError, TaskFilter};
 
 const TASKS: usize = 40;
 
@@ -99,6 +99,24 @@ fn edited(configure: impl FnOnce(&mut TablesConfig)) -> (Node, RecordId, Vec<Rec
     node.tables().flush().unwrap();
     assert_eq!(node.view().revision(), Revision(47));
     (node, change, tasks)
+}
+
+#[test]
+fn the_blocks_below_listed_tasks_of_the_past_are_not_read_one_by_one() {
+    let (node, change, _) = edited(|_| {});
+    let filter = TaskFilter { change: Some(change), ..TaskFilter::default() };
+    let slowly = |view: TablesView| {
+        let blocks = view.blocks(change).unwrap();
+        blocks.iter().map(|(id, stored)| (*id, view.block_after(stored).unwrap())).collect::<Vec<_>>()
+    };
+    let expected: Vec<_> = (2..=47).map(|revision| slowly(at(&node, revision))).collect();
+    let connection = rusqlite::Connection::open(node.database()).unwrap();
+    connection.execute("UPDATE versions SET body = x'00'", []).unwrap();
+    for (revision, expected) in (2..=47).zip(expected) {
+        let listed = at(&node, revision).tasks(&filter).unwrap();
+        let listed: Vec<_> = listed.into_iter().map(|listed| (listed.task.0, listed.below)).collect();
+        assert_eq!(listed, expected, "at {revision}");
+    }
 }
 
 #[test]

@@ -110,7 +110,7 @@ fn tasks_are_found_by_what_is_asked() {
     let view = node.view();
     let ask = |filter: TaskFilter| {
         let found = view.tasks(&filter).unwrap();
-        found.into_iter().map(|(id, _)| tasks.iter().position(|task| *task == id)).collect::<Vec<_>>()
+        found.into_iter().map(|listed| tasks.iter().position(|task| *task == listed.task.0)).collect::<Vec<_>>()
     };
     let all = ask(TaskFilter::default());
     assert_eq!((all.len(), all[0], all[1]), (13, None, Some(0)), "in the order of the file");
