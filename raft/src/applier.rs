@@ -5,8 +5,10 @@
 //!
 //! This runs as a task of openraft. [`Tables::apply`] is synchronous but only works in memory; between entries the task gives
 //! way, so that a heartbeat on the same thread never waits for more than [`ENTRIES_PER_TURN`] of them. What takes longer is applied on
-//! a thread for blocking work (`long.rs`); so are snapshots built and installed.
+//! a thread for blocking work (`long.rs`); so are snapshots built and installed. Under load a follower applies on a thread of low priority
+//! (`background.rs`). Wherever an entry is applied, the next one waits for it.
 
+pub(crate) mod background;
 mod long;
 pub(crate) mod snapshots;
 
@@ -36,6 +38,7 @@ use crate::fatal::chain;
 use crate::forget::Renewing;
 use crate::log::{Log, LogWatch, key_of};
 use crate::metrics::Counters;
+use background::Background;
 use snapshots::SnapshotBuilder;
 
 /// Entries applied before other tasks get their turn: at some 100 µs for a full one, a few milliseconds.
@@ -97,6 +100,8 @@ pub(crate) struct Applier {
     pub(crate) log: Arc<dyn LogWatch>,
     pub(crate) disk_free_bytes_min: u64,
     pub(crate) snapshots_inline: bool,
+    /// `None` = entries that nobody waits for are applied as the others are.
+    pub(crate) background: Option<Background>,
     /// Not 0: a snapshot is wanted however little has changed, see `keys.rs` and `forget.rs`.
     pub(crate) renewing: Arc<Renewing>,
     /// Whether the node stops.
@@ -156,19 +161,29 @@ impl Applier {
         }
     }
 
-    /// Applies an entry here, or on a thread of its own where it may take long.
-    async fn apply_anywhere(&self, entry: Entry) -> Result<Applied, ApplyError> {
+    /// Applies an entry here, or on another thread where it may take long. `is_awaited` = its proposer on this node waits for the outcomes.
+    async fn apply_anywhere(&self, entry: Entry, is_awaited: bool) -> Result<Applied, ApplyError> {
         if let EntryPayload::Normal(sealed) = &entry.payload {
             self.counters.bytes_applied.add(sealed.0.len());
         }
+        if let Some(background) = self.background.as_ref().filter(|_| !is_awaited && long::would_delay_answers(&entry))
+        {
+            let this = self.clone();
+            let applied = background.run(move || this.open_and_apply(entry)).await;
+            return applied.unwrap_or(Err(ApplyError::Panicked("applying an entry")));
+        }
         if long::is_large(&entry) {
-            let apply = move |this: &Self| this.open(entry).and_then(|(entry, removed)| this.apply_one(entry, removed));
-            return self.on_a_thread("applying a large entry", apply).await;
+            return self.on_a_thread("applying a large entry", move |this| this.open_and_apply(entry)).await;
         }
         let (entry, removed) = self.open(entry)?;
         if long::takes_long(&entry, &self.tables).map_err(ApplyError::State)? {
             return self.on_a_thread("applying a large entry", move |this| this.apply_one(entry, removed)).await;
         }
+        self.apply_one(entry, removed)
+    }
+
+    fn open_and_apply(&self, entry: Entry) -> Result<Applied, ApplyError> {
+        let (entry, removed) = self.open(entry)?;
         self.apply_one(entry, removed)
     }
 
@@ -258,7 +273,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
                 tokio::time::sleep(BACKLOG_REST).await;
             }
             self.wait_for_key(&entry).await?;
-            let applied = self.apply_anywhere(entry).await;
+            let applied = self.apply_anywhere(entry, responder.is_some()).await;
             let applied = self.stop(applied)?;
             if let Some(responder) = responder {
                 responder.send(applied);

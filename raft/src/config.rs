@@ -73,7 +73,7 @@ pub struct ConsensusConfig {
     pub writes_in_flight: usize,
     /// What stamps commands.
     pub clock: Arc<dyn Clock>,
-    /// Snapshots are looked for, built and installed by the task that needs them, and not on a thread for it: only for
+    /// Entries are applied, and snapshots looked for, built and installed, by the task that needs them, and never on another thread: only for
     /// simulations, whose time stands still meanwhile.
     pub snapshots_inline: bool,
     /// Who is told how long things take.

@@ -20,6 +20,7 @@ use zyflow_storage::tables::Tables;
 use zyflow_storage::types::NodeId;
 
 use crate::applier::Applier;
+use crate::applier::background::Background;
 use crate::config::ConsensusConfig;
 use crate::delay::{self, Delays};
 use crate::error::{Fate, ProposeError, ReadError, StartError};
@@ -120,6 +121,7 @@ impl Consensus {
             log: Arc::clone(&handle),
             disk_free_bytes_min: config.disk_free_bytes_min,
             snapshots_inline: config.snapshots_inline,
+            background: if config.snapshots_inline { None } else { Background::start() },
             renewing: Arc::clone(&renewing),
             stopped,
             ring: Arc::clone(&ring),

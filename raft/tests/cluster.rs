@@ -10,6 +10,8 @@
 #[path = "cluster/support/mod.rs"]
 mod support;
 
+#[path = "cluster/apply.rs"]
+mod apply;
 #[path = "cluster/audit.rs"]
 mod audit;
 #[path = "cluster/failover.rs"]

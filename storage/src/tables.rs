@@ -88,7 +88,7 @@ pub(crate) use codec::Codec;
 pub(crate) use database::chain;
 pub(crate) use snapshots::{Installation, SnapshotSource, TravellingVersion};
 pub(crate) use state::{SavedSession, SavedState};
-pub(crate) use writer::yield_to_others;
+pub use writer::yield_to_others;
 
 use shared::Shared;
 use view::Lane;

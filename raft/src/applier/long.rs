@@ -1,4 +1,4 @@
-//! Which entries take so long that the heartbeats on the consensus thread must not wait for them.
+//! Which entries take so long that the heartbeats and acknowledgements on the consensus thread must not wait for them.
 
 use zyflow_machine::command::{BlockOp, Body, Command, TaskField};
 use zyflow_machine::id::RecordId;
@@ -10,11 +10,24 @@ use zyflow_storage::types::{Entry, EntryPayload};
 /// hundredth of one.
 const SHORT_ENTRY_BYTES: usize = 64 << 10;
 
+/// Bytes of an entry that are applied in less than a millisecond. Usual saves and single commands are below this, so they reach a follower's
+/// checkouts without a change of threads.
+const TINY_ENTRY_BYTES: usize = 2 << 10;
+
 /// Before it is opened: by its size.
 pub(super) fn is_large(entry: &Entry) -> bool {
+    sealed_bytes(entry) > SHORT_ENTRY_BYTES
+}
+
+/// Whether writers would notice it if a follower applied this before it acknowledged the next entry.
+pub(super) fn would_delay_answers(entry: &Entry) -> bool {
+    sealed_bytes(entry) > TINY_ENTRY_BYTES
+}
+
+fn sealed_bytes(entry: &Entry) -> usize {
     match &entry.payload {
-        EntryPayload::Normal(sealed) => sealed.0.len() > SHORT_ENTRY_BYTES,
-        EntryPayload::Blank | EntryPayload::Membership(_) => false,
+        EntryPayload::Normal(sealed) => sealed.0.len(),
+        EntryPayload::Blank | EntryPayload::Membership(_) => 0,
     }
 }
 

@@ -383,8 +383,8 @@ fn answer<T>(shared: &Shared, reply: &Reply<T>, result: Result<T, TablesError>) 
     }
 }
 
-/// Lets the threads that answer clients go first. Where the system refuses, it is only slower.
-pub(crate) fn yield_to_others(nice: i32) {
+/// Sets the niceness of the calling thread for good, so that the threads that answer clients go first. Where the system refuses, it is only slower.
+pub fn yield_to_others(nice: i32) {
     let thread = rustix::thread::gettid();
     if let Err(error) = rustix::process::setpriority_process(Some(thread), nice) {
         tracing::warn!(%error, nice, "background work runs at normal priority");

@@ -52,6 +52,7 @@ fn applier(dir: &Path, name: &str, room: &Arc<Room>) -> Applier {
         log,
         disk_free_bytes_min: FREE_MIN,
         snapshots_inline: true,
+        background: None,
         renewing: Arc::default(),
         stopped: watch::channel(false).1,
         ring,
