@@ -6,6 +6,7 @@
 use super::DevError;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
+use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
 use std::sync::{LazyLock, Mutex, PoisonError};
 
@@ -27,8 +28,8 @@ static SEARCH: LazyLock<Mutex<Search>> =
 struct Search {
     /// Counted from [`FIRST`].
     next: u16,
-    /// By the first port of each block.
-    reserved: BTreeMap<u16, UdpSocket>,
+    /// By the first port of each block; `None` = the system allows no UDP, so nobody can reserve anything.
+    reserved: BTreeMap<u16, Option<UdpSocket>>,
 }
 
 /// So many ports on 127.0.0.1 that nobody listens on. No other process gets them from here while this one runs.
@@ -54,7 +55,10 @@ impl Search {
         let (port, block) = (FIRST + self.next, FIRST + self.next / BLOCK * BLOCK);
         self.next = (self.next + 1) % COUNT;
         if let Entry::Vacant(place) = self.reserved.entry(block) {
-            place.insert(UdpSocket::bind((Ipv4Addr::LOCALHOST, block)).ok()?);
+            match UdpSocket::bind((Ipv4Addr::LOCALHOST, block)) {
+                Err(error) if error.kind() == ErrorKind::AddrInUse => return None,
+                bound => place.insert(bound.ok()),
+            };
         }
         TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok().then_some(port)
     }
