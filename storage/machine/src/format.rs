@@ -196,8 +196,37 @@ pub(crate) fn encode<T: Serialize>(version: u16, value: &T) -> Vec<u8> {
 
 fn append<T: Serialize>(bytes: &mut Vec<u8>, version: u16, value: &T) {
     bytes.extend_from_slice(&version.to_be_bytes());
-    *bytes = postcard::to_extend(value, std::mem::take(bytes))
+    postcard::serialize_with_flavor(value, Appended(bytes))
         .expect("invariant: memory is the only sink and every length is known");
+}
+
+/// What postcard writes to. Most of what it hands over are numbers of a byte or two, for which a call of `memcpy` costs more than the rest of encoding.
+struct Appended<'a>(&'a mut Vec<u8>);
+
+impl postcard::ser_flavors::Flavor for Appended<'_> {
+    type Output = ();
+
+    #[inline]
+    fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
+        self.0.push(byte);
+        Ok(())
+    }
+
+    #[inline]
+    fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
+        match *bytes {
+            [] => {}
+            [one] => self.0.push(one),
+            [one, two] => self.0.extend_from_slice(&[one, two]),
+            [one, two, three] => self.0.extend_from_slice(&[one, two, three]),
+            _ => self.0.extend_from_slice(bytes),
+        }
+        Ok(())
+    }
+
+    fn finalize(self) -> postcard::Result<()> {
+        Ok(())
+    }
 }
 
 pub(crate) fn decode<T: DeserializeOwned>(what: &'static str, known: u16, bytes: &[u8]) -> Result<T, FormatError> {
