@@ -45,3 +45,17 @@ impl Background {
         answer.await.ok()
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The tables may be torn then: nothing more must be applied, and nobody may wait for ever.
+    #[tokio::test]
+    async fn after_a_panic_no_work_is_done_and_each_caller_is_told() {
+        let background = Background::start().unwrap();
+        assert_eq!(background.run(|| 1).await, Some(1));
+        assert_eq!(background.run::<u8>(|| panic!("on purpose")).await, None);
+        assert_eq!(background.run(|| 2).await, None);
+    }
+}
