@@ -3,7 +3,7 @@
 //! ```text
 //!   edit in memory ─▶ write beside ─▶ rename over │ here the clock starts
 //!                                                 ▼
-//!                           stat of the file in every other checkout, once a millisecond
+//!                           stat of the file in every other checkout, twice a millisecond
 //!                                                 │ another inode, size or time: read it, compare every byte
 //!                                                 ▼
 //!                                  the last one holds them: here it stops
@@ -26,8 +26,8 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 
-/// Pause between two looks at the files that are awaited; a figure is at most this and the runtime's millisecond too long.
-const POLL: Duration = Duration::from_millis(1);
+/// Pause between two looks at the files that are awaited; a figure is at most this too long.
+const POLL: Duration = Duration::from_micros(500);
 
 /// Pause between two looks while the first files go round.
 const SPREAD_POLL: Duration = Duration::from_millis(50);
@@ -228,7 +228,9 @@ impl Field {
                     format!("an edit saved in {} isn't in {} after {EDIT_WITHIN:?}", here.display(), paths.join(", "));
                 return Err(Failure::new(Code::Timeout, message));
             }
-            sleep(POLL).await;
+            // The runtime's timers would add a millisecond to the figure.
+            std::thread::sleep(POLL);
+            tokio::task::yield_now().await;
         }
     }
 
