@@ -169,8 +169,7 @@ impl Root {
         Ok((Folder { dir }, made))
     }
 
-    /// Finds the folder of a synced file, for lookups only: [`Folder::sync`] fails on it. Unlike opening each folder on the way, this doesn't wake
-    /// the thread that watches them.
+    /// Finds the folder of a synced file, for lookups only: [`Folder::sync`] fails on it. It takes fewer calls than opening each folder on the way.
     ///
     /// # Errors
     /// As [`Root::folder`].

@@ -16,6 +16,7 @@ mod applied;
 mod claim;
 mod cloud;
 mod host;
+mod hurry;
 mod lasting;
 mod pulse;
 mod run;

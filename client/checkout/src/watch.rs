@@ -11,7 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use notify::event::{AccessKind, AccessMode, CreateKind, ModifyKind, RemoveKind, RenameMode};
-use notify::{ErrorKind, Event, EventKind, RecommendedWatcher, RecursiveMode, Watcher as _};
+use notify::{Config, ErrorKind, Event, EventKind, EventKindMask, RecommendedWatcher, RecursiveMode, Watcher as _};
 use tokio::sync::mpsc;
 
 use crate::git::INDEX_LOCK;
@@ -19,6 +19,9 @@ use crate::platform::{is_out_of_watches, remote_file_system};
 
 /// Most hints that wait for the engine: a quarter of the kernel's default queue. More than that is a full scan anyway.
 const HINTS_MAX: usize = 4096;
+
+/// What the kernel is asked to tell. Not that a file was opened: every reader in the folder would wake a thread here, and a search could fill the queue.
+const CHANGES: EventKindMask = EventKindMask::CORE.union(EventKindMask::ACCESS_CLOSE);
 
 /// Something may have changed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,7 +77,7 @@ impl Watcher {
                 }
             }
         };
-        match notify::recommended_watcher(handler) {
+        match RecommendedWatcher::new(handler, Config::default().with_event_kinds(CHANGES)) {
             Ok(inner) => watcher.inner = Some(inner),
             Err(error) => watcher.poll(reason(&error)),
         }
@@ -207,13 +210,10 @@ fn hint_of_lock(kind: EventKind) -> Option<fn(PathBuf) -> Hint> {
 
 /// What gives more watches, if there are none left.
 fn setting_for_more(error: &notify::Error) -> Option<&'static str> {
-    match &error.kind {
-        ErrorKind::MaxFilesWatch => Some("fs.inotify.max_user_watches"),
-        ErrorKind::Io(error) => is_out_of_watches(error),
-        ErrorKind::Generic(_) | ErrorKind::PathNotFound | ErrorKind::WatchNotFound | ErrorKind::InvalidConfig(_) => {
-            None
-        }
+    if let ErrorKind::Io(error) = &error.kind {
+        return is_out_of_watches(error);
     }
+    matches!(error.kind, ErrorKind::MaxFilesWatch).then_some("fs.inotify.max_user_watches")
 }
 
 fn reason(error: &notify::Error) -> String {
@@ -235,5 +235,28 @@ mod tests {
         let overflow = Event::new(EventKind::Other).set_flag(Flag::Rescan);
         assert_eq!(hints_of(Ok(overflow)), [Hint::Rescan]);
         assert_eq!(hints_of(Err(notify::Error::generic("broken"))), [Hint::Rescan]);
+    }
+
+    #[cfg(target_os = "linux")]
+    #[test]
+    fn the_kernel_tells_of_writers_and_not_of_readers() {
+        use std::os::unix::fs::MetadataExt as _;
+
+        // inotify(7)
+        const IN_ACCESS: u32 = 0x01;
+        const IN_CLOSE_WRITE: u32 = 0x08;
+        const IN_CLOSE_NOWRITE: u32 = 0x10;
+        const IN_OPEN: u32 = 0x20;
+
+        let folder = tempfile::tempdir().unwrap();
+        let mut watcher = Watcher::new(folder.path());
+        assert_eq!(watcher.watch(&BTreeSet::from([folder.path().to_owned()]), true).len(), 1);
+        let inode = format!(" ino:{:x} ", folder.path().metadata().unwrap().ino());
+        let open = fs_err::read_dir("/proc/self/fdinfo").unwrap();
+        let told: String = open.filter_map(|entry| fs_err::read_to_string(entry.ok()?.path()).ok()).collect();
+        let watch = told.lines().find(|line| line.starts_with("inotify") && line.contains(&inode)).unwrap();
+        let mask = watch.split(' ').find_map(|part| part.strip_prefix("mask:")).unwrap();
+        let mask = u32::from_str_radix(mask, 16).unwrap();
+        assert_eq!(mask & (IN_ACCESS | IN_CLOSE_WRITE | IN_CLOSE_NOWRITE | IN_OPEN), IN_CLOSE_WRITE, "{watch}");
     }
 }

@@ -331,6 +331,8 @@ pub struct Writer<'a> {
     pub way: Way,
     /// Called right before a swap: where tests let another writer in.
     pub before_swap: &'a dyn Fn(&FilePath),
+    /// Called when a swap has displaced nothing new, before it is made durable. It may wait.
+    pub after_swap: &'a dyn Fn(),
 }
 
 impl Writer<'_> {
@@ -404,14 +406,18 @@ impl Writer<'_> {
         if let Found::Parked(_) = came_out {
             return self.swap_back(path, (keep, folder), temporary, bytes);
         }
-        let kept = self.put_away(path, (keep, folder), temporary)?;
-        let is_as_scanned = matches!(&came_out, Found::Text(text) if text.digest == scanned.digest);
-        Ok(if is_as_scanned { Written::Done { kept: Some(kept) } } else { Written::Displaced { kept } })
+        if matches!(&came_out, Found::Text(text) if text.digest == scanned.digest) {
+            (self.after_swap)();
+            sync_swap(keep, folder)?;
+            let kept = self.keep.account(temporary, path, &scanned.digest).map_err(failed("keep the replaced file"))?;
+            return Ok(Written::Done { kept: Some(kept) });
+        }
+        Ok(Written::Displaced { kept: self.put_away(path, (keep, folder), temporary)? })
     }
 
     /// Makes a swap durable and gives what came out of it its name in the keep.
     fn put_away(&self, path: &FilePath, (keep, folder): (&Folder, &Folder), name: &str) -> Result<String, WriteError> {
-        folder.sync().and_then(|()| keep.sync()).map_err(failed("sync the folder"))?;
+        sync_swap(keep, folder)?;
         self.keep.take(keep, name, path).map_err(failed("keep the replaced file"))
     }
 
@@ -510,6 +516,11 @@ impl Writer<'_> {
             Err(_) => Ok(Written::Displaced { kept }),
         }
     }
+}
+
+/// Makes a swap between two folders durable.
+fn sync_swap(keep: &Folder, folder: &Folder) -> Result<(), WriteError> {
+    folder.sync().and_then(|()| keep.sync()).map_err(failed("sync the folder"))
 }
 
 /// Renames over the file that has the name `link` as well, if it is still the one that was scanned.

@@ -1,5 +1,6 @@
 //! The machine that a checkout really is on: its folder, SQLite, git and the clock.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
@@ -8,6 +9,7 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use super::hurry::Hurry;
 use super::{Error, Seams, Wishes};
 use crate::base::Store;
 use crate::beneath::{Entry, MadeFolder, Place, Root};
@@ -37,6 +39,8 @@ pub(super) struct Folder {
     keep: Keep,
     /// Tells what changes in it.
     pub(super) watcher: Watcher,
+    /// From news of the cluster until a file has them, or the step ends.
+    pub(super) hurry: Cell<Option<Hurry<'static>>>,
     seams: Seams,
 }
 
@@ -58,7 +62,8 @@ pub(super) fn open_parts(
     let keep = Keep::of(&root, &config.root, git.as_ref().map(Git::dir));
     let taken = keep.take_over_all(&config.root, &config.state_dir.join(KEEP_OF_FIRST_RELEASE));
     taken.map_err(|source| Error::Keep { root: in_root(), source })?;
-    let disk = Folder { root, keep, watcher: make_watcher(&config.root, &seams), seams: seams.clone() };
+    let watcher = make_watcher(&config.root, &seams);
+    let disk = Folder { root, keep, watcher, hurry: Cell::default(), seams: seams.clone() };
     Ok(Parts { host: Here { root: in_root(), wishes, seams }, disk, memory, git, clock: Now })
 }
 
@@ -222,8 +227,17 @@ impl Folder {
     }
 
     fn writer<T>(&self, act: impl FnOnce(&Writer<'_>) -> Result<T, WriteError>) -> Result<T, WriteError> {
-        let way = self.seams.way();
-        act(&Writer { root: &self.root, keep: &self.keep, way, before_swap: &|path| self.seams.before_swap(path) })
+        act(&Writer {
+            root: &self.root,
+            keep: &self.keep,
+            way: self.seams.way(),
+            before_swap: &|path| self.seams.before_swap(path),
+            after_swap: &|| {
+                if let Some(hurry) = self.hurry.take() {
+                    hurry.give_way();
+                }
+            },
+        })
     }
 }
 

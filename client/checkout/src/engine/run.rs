@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::applied::Applied;
 use super::claim::Claim;
 use super::host::{Here, open_parts};
+use super::hurry::HURRIES;
 use super::{Error, Seams, Wishes, cloud};
 use crate::beneath::Root;
 use crate::cluster::{Cluster, ClusterError};
@@ -77,13 +78,17 @@ impl<C: Cluster> Engine<C> {
     pub(super) async fn run(&mut self, stop: &CancellationToken) -> Result<(), Error> {
         loop {
             self.rules.step(Instant::now())?;
+            self.rules.disk.hurry.set(None);
             for sent in self.rules.take_outbox() {
                 self.propose(sent);
             }
             self.publish();
             match self.select(stop).await {
                 Next::Stop => break,
-                Next::Event(event) => self.rules.apply(event, Instant::now()),
+                Next::Event(event) => {
+                    self.rules.disk.hurry.set(matches!(event, Event::Applied).then(|| HURRIES.begin()));
+                    self.rules.apply(event, Instant::now());
+                }
                 Next::Timer => {}
             }
             // Whatever else has happened by now: going round costs more than each of it.
