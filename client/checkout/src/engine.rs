@@ -13,10 +13,10 @@
 //! It decides nothing: `sync` does.
 
 mod applied;
+mod barrier;
 mod claim;
 mod cloud;
 mod host;
-mod hurry;
 mod lasting;
 mod pulse;
 mod run;

@@ -9,7 +9,7 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::hurry::Hurry;
+use super::barrier::Party;
 use super::{Error, Seams, Wishes};
 use crate::base::Store;
 use crate::beneath::{Entry, MadeFolder, Place, Root};
@@ -40,7 +40,7 @@ pub(super) struct Folder {
     /// Tells what changes in it.
     pub(super) watcher: Watcher,
     /// From news of the cluster until a file has them, or the step ends.
-    pub(super) hurry: Cell<Option<Hurry<'static>>>,
+    pub(super) party: Cell<Option<Party<'static>>>,
     seams: Seams,
 }
 
@@ -63,7 +63,7 @@ pub(super) fn open_parts(
     let taken = keep.take_over_all(&config.root, &config.state_dir.join(KEEP_OF_FIRST_RELEASE));
     taken.map_err(|source| Error::Keep { root: in_root(), source })?;
     let watcher = make_watcher(&config.root, &seams);
-    let disk = Folder { root, keep, watcher, hurry: Cell::default(), seams: seams.clone() };
+    let disk = Folder { root, keep, watcher, party: Cell::default(), seams: seams.clone() };
     Ok(Parts { host: Here { root: in_root(), wishes, seams }, disk, memory, git, clock: Now })
 }
 
@@ -233,8 +233,8 @@ impl Folder {
             way: self.seams.way(),
             before_swap: &|path| self.seams.before_swap(path),
             after_swap: &|| {
-                if let Some(hurry) = self.hurry.take() {
-                    hurry.give_way();
+                if let Some(party) = self.party.take() {
+                    party.arrive_and_wait();
                 }
             },
         })

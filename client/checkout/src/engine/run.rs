@@ -8,9 +8,9 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::applied::Applied;
+use super::barrier::BARRIER;
 use super::claim::Claim;
 use super::host::{Here, open_parts};
-use super::hurry::HURRIES;
 use super::{Error, Seams, Wishes, cloud};
 use crate::beneath::Root;
 use crate::cluster::{Cluster, ClusterError};
@@ -78,7 +78,7 @@ impl<C: Cluster> Engine<C> {
     pub(super) async fn run(&mut self, stop: &CancellationToken) -> Result<(), Error> {
         loop {
             self.rules.step(Instant::now())?;
-            self.rules.disk.hurry.set(None);
+            self.rules.disk.party.set(None);
             for sent in self.rules.take_outbox() {
                 self.propose(sent);
             }
@@ -86,7 +86,7 @@ impl<C: Cluster> Engine<C> {
             match self.select(stop).await {
                 Next::Stop => break,
                 Next::Event(event) => {
-                    self.rules.disk.hurry.set(matches!(event, Event::Applied).then(|| HURRIES.begin()));
+                    self.rules.disk.party.set(matches!(event, Event::Applied).then(|| BARRIER.register()));
                     self.rules.apply(event, Instant::now());
                 }
                 Next::Timer => {}
