@@ -19,7 +19,7 @@ use crate::order_key::fold;
 use crate::outcome::Reject;
 use crate::record::Kind;
 use crate::view::{Changed, Stored, View};
-use std::cell::{OnceCell, RefCell};
+use std::cell::OnceCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -57,8 +57,6 @@ pub(crate) struct Scratch<'v, V: View> {
     ordinal_at_start: u32,
     rows: Vec<Made>,
     latest: BTreeMap<RecordId, Arc<Stored>>,
-    /// Changes and projects as the view has them: each block of a batch asks for the same ones.
-    parents: RefCell<BTreeMap<RecordId, Arc<Stored>>>,
     places: OnceCell<BTreeSet<Address>>,
     before: BTreeMap<RecordId, Option<Arc<Stored>>>,
     /// Reused for each record that is hashed.
@@ -74,7 +72,6 @@ impl<'v, V: View> Scratch<'v, V> {
             ordinal_at_start: 0,
             rows: Vec::new(),
             latest: BTreeMap::new(),
-            parents: RefCell::default(),
             places: OnceCell::new(),
             before: BTreeMap::new(),
             encoded: Vec::new(),
@@ -183,15 +180,10 @@ impl<'v, V: View> Scratch<'v, V> {
 
     /// See [`View::get`].
     pub(crate) fn get(&self, id: RecordId) -> Decided<Option<Arc<Stored>>, V> {
-        let mut parents = self.parents.borrow_mut();
-        if let Some(stored) = self.latest.get(&id).or_else(|| parents.get(&id)) {
-            return Ok(Some(Arc::clone(stored)));
+        match self.latest.get(&id) {
+            Some(stored) => Ok(Some(Arc::clone(stored))),
+            None => self.view.get(id).map_err(Halt::View),
         }
-        let below = self.view.get(id).map_err(Halt::View)?;
-        if let Some(stored) = below.as_ref().filter(|stored| matches!(stored.kind, Kind::Change | Kind::Project)) {
-            parents.insert(id, Arc::clone(stored));
-        }
-        Ok(below)
     }
 
     /// Whether a command before this one of the same entry has changed anything.

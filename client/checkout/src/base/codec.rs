@@ -107,23 +107,12 @@ struct Interner<'a> {
     blocks: Vec<Block>,
     /// The text first: it is what tells blocks apart.
     index: BTreeMap<(&'a str, &'a str, &'a str, u8), u32>,
-    /// What each id stood for last: most blocks are as in the text before, and one comparison says so.
-    last: BTreeMap<RecordId, (&'a Block, u32)>,
 }
 
 impl<'a> Interner<'a> {
     fn text(&mut self, text: &'a KnownText, by: By) -> StoredText {
-        let entries = text.blocks.iter().map(|known| (self.known(known), known.id)).collect();
+        let entries = text.blocks.iter().map(|known| (self.block(&known.block), known.id)).collect();
         StoredText { revision: text.revision, by: by.into(), entries }
-    }
-
-    fn known(&mut self, known: &'a Known<RecordId>) -> u32 {
-        if let Some((_, index)) = self.last.get(&known.id).filter(|(block, _)| **block == known.block) {
-            return *index;
-        }
-        let index = self.block(&known.block);
-        self.last.insert(known.id, (&known.block, index));
-        index
     }
 
     fn block(&mut self, block: &'a Block) -> u32 {
