@@ -12,6 +12,7 @@ use rocksdb::{DB, WriteBatch, WriteOptions};
 use super::{
     error::LogError,
     promises::{Promise, Promises},
+    read_ahead::ReadAhead,
     rocks,
 };
 
@@ -33,18 +34,23 @@ pub(crate) struct RocksIo {
     db: Arc<DB>,
     options: WriteOptions,
     promises: Promises,
+    read_ahead: ReadAhead,
     planted_no_sync: bool,
 }
 
 impl RocksIo {
     pub(crate) fn new(dir: PathBuf, db: Arc<DB>, promises: Promises) -> Self {
-        Self { dir, db, options: rocks::unsynced(), promises, planted_no_sync: planted_no_sync() }
+        let read_ahead = ReadAhead::new(rocks::dir(&dir));
+        Self { dir, db, options: rocks::unsynced(), promises, read_ahead, planted_no_sync: planted_no_sync() }
     }
 }
 
 impl LogIo for RocksIo {
     fn write(&mut self, batch: WriteBatch) -> Result<(), LogError> {
-        self.db.write_opt(batch, &self.options).map_err(LogError::database("write to the log"))
+        let bytes = u64::try_from(batch.size_in_bytes()).unwrap_or(0);
+        self.db.write_opt(batch, &self.options).map_err(LogError::database("write to the log"))?;
+        self.read_ahead.wrote(bytes);
+        Ok(())
     }
 
     fn sync(&mut self) -> Result<(), LogError> {

@@ -22,6 +22,7 @@ pub mod failpoint;
 mod identity;
 mod io;
 mod promises;
+mod read_ahead;
 mod reader;
 mod recovery;
 mod rocks;
