@@ -7,6 +7,7 @@ cache="${XDG_CACHE_HOME:-$HOME/.cache}/zyflow"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$cache/target}"
 export CCACHE_DIR="${CCACHE_DIR:-$cache/ccache}"
 deny_version=0.20.2
+pgo=no
 
 say() { printf '\033[1m==> %s\033[0m\n' "$*" >&2; }
 die() { printf 'x: %s\n' "$*" >&2; exit 1; }
@@ -96,7 +97,12 @@ binaries() {
     say "then: $2"
   fi
   bundle
-  cargo build --profile "$1" -p zyflow-node -p zyflow-client --bins "${@:3}"
+  if [ "$1" = release ] && [ "$pgo" = yes ]; then
+    [ $# -le 2 ] || cargo build --release -p zyflow-node -p zyflow-client "${@:3}"
+    deploy/pgo.sh "$folder"
+  else
+    cargo build --profile "$1" -p zyflow-node -p zyflow-client --bins "${@:3}"
+  fi
 }
 # measure NAME ARGS: runs an example of tests/, built at once with the programs that it measures.
 measure() {
@@ -138,6 +144,12 @@ cmd_package() {
   cargo build --release -p zyflow-jepsen --bins
   "$CARGO_TARGET_DIR/release/examples/pages" "$pages"
   deploy/package.sh "$version" "$CARGO_TARGET_DIR/release" "$pages" "$out"
+}
+# The same commands, with programs that are optimised by a profile.
+cmd_pgo() {
+  case "${1:-}" in install | package | bench) ;; *) die "write ./x pgo install, ./x pgo package or ./x pgo bench, with their arguments" ;; esac
+  pgo=yes
+  "cmd_$1" "${@:2}"
 }
 # The command line alone, which is the agent too, as one static program for any Linux on each ARCH (x86_64, aarch64). Zig compiles its parts in C.
 cmd_portable() {
@@ -244,6 +256,7 @@ cmd_help() {
 ./x demo [--once]   three nodes on loopback with TLS and five checkouts; --once leads them through a script and exits 0 or 1
 ./x install [DIR]   builds zyflow and zyflowd (release) and copies them to ~/.local/bin or DIR
 ./x package [DIR]   a Debian package, a tar file and a container image (release build)
+./x pgo install     also package and bench: with profile-guided optimisation, for which both programs are built twice
 ./x portable [DIR [ARCH...]]  zyflow alone as one static program, for machines that run an agent and no node (x86_64 aarch64)
 ./x test            every test, doctests included
 ./x console         only the tests of the web console, in Chromium, with screenshots

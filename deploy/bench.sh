@@ -3,8 +3,9 @@
 # Starts its own cluster in a temporary folder, runs `zyflow bench` at 1, 64 and 256 clients, prints one JSON object per run. Then
 # `zyflow bench --sync`, in a cluster of its own: from a save in one of 20 checkouts of 50 files to the bytes on disk in the 19 others.
 # With --reads instead: queries and lists, of now and of the past, then where caches of answers help, also in clusters of their own.
+# With --train instead: short writes, reads and saves, from which pgo.sh takes its profile.
 set -euo pipefail
-bin="${1:?usage: bench.sh FOLDER-OF-BINARIES [--reads] [SECONDS] [SIZE]}"
+bin="${1:?usage: bench.sh FOLDER-OF-BINARIES [--reads | --train] [SECONDS] [SIZE]}"
 if [ "${2:-}" = --reads ]; then
   "$bin/zyflow" -o json bench --reads --seconds "${3:-10}"
   redis="$(mktemp -d)"
@@ -13,6 +14,11 @@ if [ "${2:-}" = --reads ]; then
   trap 'kill -TERM "$server" 2>/dev/null || true; rm -rf "$redis"' EXIT
   "$bin/zyflow" -o json bench --reads --caches --redis "redis+unix://$redis/socket" --seconds "${3:-10}"
   exit
+fi
+loads=("")
+if [ "${2:-}" = --train ]; then
+  loads=("" "--batch 8" "--read linearizable" "--read local")
+  shift
 fi
 seconds="${2:-10}"
 size="${3:-256}"
@@ -32,8 +38,11 @@ for _ in $(seq 300); do
   read -rt 0.2 <> <(:) || true
 done
 
-for clients in 1 64 256; do
-  "$bin/zyflow" --profile "$dir/dev/client.toml" -o json bench --clients "$clients" --seconds "$seconds" --size "$size"
+for load in "${loads[@]}"; do
+  read -ra flags <<<"$load"
+  for clients in 1 64 256; do
+    "$bin/zyflow" --profile "$dir/dev/client.toml" -o json bench --clients "$clients" --seconds "$seconds" --size "$size" "${flags[@]}"
+  done
 done
 stop
 
