@@ -156,6 +156,7 @@ type Interference = Box<dyn FnOnce(&mut Ledger) + Send>;
 #[derive(Default)]
 struct Behaviour {
     is_lagging: bool,
+    lists_at: Option<Revision>,
     is_unavailable: bool,
     faults: Vec<Fault>,
     loses_answers: bool,
@@ -213,6 +214,11 @@ impl Node {
     pub(crate) fn lag(&self, is_lagging: bool) {
         self.behaviour.lock().unwrap().is_lagging = is_lagging;
         self.catch_up();
+    }
+
+    /// Lists of changes stay as they are now, like one that a checkout has read and not yet read again.
+    pub(crate) fn freeze_lists(&self) {
+        self.behaviour.lock().unwrap().lists_at = Some(*self.applied.borrow());
     }
 
     pub(crate) fn set_unavailable(&self, is_unavailable: bool) {
@@ -337,7 +343,8 @@ impl Cluster for Node {
     }
 
     fn paths(&self, project: RecordId) -> Result<Vec<(String, RecordId, bool)>, ClusterError> {
-        Ok(self.ledger().paths(project, *self.applied.borrow()))
+        let frozen = self.behaviour.lock().unwrap().lists_at;
+        Ok(self.ledger().paths(project, frozen.unwrap_or_else(|| *self.applied.borrow())))
     }
 
     fn document(&self, change: RecordId, at: Option<Revision>) -> Result<Option<ClusterDocument>, ClusterError> {

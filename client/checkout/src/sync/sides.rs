@@ -193,7 +193,14 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         let recorded = self.files.get(path).and_then(|file| file.record.change);
         let listed = self.sides.get(path);
         let Some(change) = listed.or(recorded) else { return Ok(Side::Absent) };
-        self.side_of(change)
+        let side = self.side_of(change)?;
+        // The list may be older than the change that was made for this file, and name the deleted one that it replaces.
+        if let (Side::Deleted { .. }, Some(recorded)) = (&side, recorded.filter(|recorded| *recorded != change))
+            && let live @ Side::Live { .. } = self.side_of(recorded)?
+        {
+            return Ok(live);
+        }
+        Ok(side)
     }
 
     fn side_of(&self, change: RecordId) -> Result<Side, ClusterError> {

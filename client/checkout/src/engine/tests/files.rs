@@ -249,6 +249,27 @@ fn delete(node: &Node, change: RecordId) {
     assert!(matches!(node.act(Body::DeleteChange { change, base }), Outcome::Accepted { .. }));
 }
 
+/// The list that was read before the new change arrived here names the deleted one for its path.
+#[test]
+fn a_file_whose_change_was_made_anew_is_not_removed_for_the_deleted_one() {
+    scene(async |node, bench, running| {
+        running.handle.pause();
+        running.paused("by request").await;
+        delete(node, change_at(node, PATH).unwrap());
+        node.freeze_lists();
+        let edited = format!("{THREE}- [ ] 9.1 written meanwhile\n");
+        bench.write(&edited);
+        running.handle.resume();
+        cluster_holds(node, &edited).await;
+        for _ in 0..3 {
+            running.looked_at().await;
+        }
+        assert!(bench.file().exists(), "the file was removed");
+        running.synced().await;
+        assert_eq!((bench.read(), cluster_text(node)), (edited.clone(), edited));
+    });
+}
+
 /// Only folders that were made for the file go with it, and only as long as nothing else lies in them.
 #[test]
 fn a_folder_that_was_made_for_a_file_goes_with_it() {
