@@ -154,19 +154,15 @@ impl Numbers {
         usize::try_from(self.next() % limit).expect("invariant: below a usize")
     }
 
-    /// Text of this many bytes that compresses badly, 10 letters a number.
+    /// Text of this many bytes that compresses badly, eight letters a number.
     fn text(&mut self, bytes: usize) -> String {
         const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-        let mut text = String::with_capacity(bytes + 10);
+        let mut text = Vec::with_capacity(bytes + 8);
         while text.len() < bytes {
-            let number = self.next();
-            text.extend((0..10).map(|letter| {
-                let index = usize::try_from(number >> (letter * 6) & 63).expect("invariant: masked to 6 bits");
-                char::from(LETTERS[index])
-            }));
+            text.extend(self.next().to_le_bytes().map(|byte| LETTERS[usize::from(byte % 64)]));
         }
         text.truncate(bytes);
-        text
+        String::from_utf8(text).expect("invariant: the letters are ASCII")
     }
 }
 
