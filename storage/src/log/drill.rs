@@ -271,8 +271,9 @@ impl Operations {
                 let node = NodeInfo::at(format!("node-{voter}:1"));
                 EntryPayload::Membership(Membership::from(BTreeMap::from([(voter, node)])))
             }
-            _ => {
-                let words = 1 + self.random.below(90);
+            kind => {
+                // Some are long enough for blob files.
+                let words = (1 + self.random.below(90)) * if kind == 2 { 8 } else { 1 };
                 let bytes: Vec<u8> = (0..words).flat_map(|_| self.random.next_u64().to_le_bytes()).collect();
                 EntryPayload::Normal(Payload(Bytes::from(bytes)))
             }

@@ -2,7 +2,8 @@
 //!
 //! A log is written once, read while it is hot, and dropped from the front. So: a write buffer large enough that most
 //! entries are purged before they would reach a table file, no compression (payloads are ciphertext), recycled WAL files
-//! (a sync then changes no metadata), one column family, no write stalls by compaction debt.
+//! (a sync then changes no metadata), one column family, no write stalls by compaction debt. Large entries go to blob
+//! files, which a compaction doesn't copy: every table file has the mark, so all of them overlap and are written anew.
 
 use std::{
     ops::Range,
@@ -24,6 +25,8 @@ pub const WRITE_BUFFER_BYTES: usize = 64 << 20;
 const WAL_FILES_RECYCLED: usize = 3;
 /// Memtables in memory before writes wait for a flush.
 const MEMTABLES_MAX: i32 = 4;
+/// Entries from this length on are flushed to blob files. Such a file is deleted when all its entries are purged and compacted away.
+const BLOB_BYTES_MIN: u64 = 2 << 10;
 /// Tables in level 0 before they are compacted: purged entries should be gone by then.
 const LEVEL_0_FILES: i32 = 8;
 /// Tables in level 0 before `RocksDB` would slow writes down or stop them: never, a log is not to stall.
@@ -50,6 +53,10 @@ fn options(write_buffer_bytes: usize, recovery: DBRecoveryMode) -> Options {
     options.set_compression_type(DBCompressionType::None);
     options.set_write_buffer_size(write_buffer_bytes);
     options.set_max_write_buffer_number(MEMTABLES_MAX);
+    options.set_enable_blob_files(true);
+    options.set_min_blob_size(BLOB_BYTES_MIN);
+    // Blobs are read one by one, in their order: only the system reads ahead for them.
+    options.set_advise_random_on_open(false);
     options.set_level_zero_file_num_compaction_trigger(LEVEL_0_FILES);
     options.set_level_zero_slowdown_writes_trigger(LEVEL_0_FILES_STALL);
     options.set_level_zero_stop_writes_trigger(LEVEL_0_FILES_STALL);

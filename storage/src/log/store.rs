@@ -146,7 +146,7 @@ impl LogHandle {
 /// The log of one node. Dropping it waits for what was submitted to reach the disk.
 #[derive(Debug)]
 pub struct LogStore {
-    shared: Arc<Shared>,
+    pub(super) shared: Arc<Shared>,
     /// Taken when the store is dropped.
     queue: Option<mpsc::Sender<Vec<Submitted>>>,
     room: Arc<Semaphore>,

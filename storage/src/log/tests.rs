@@ -31,6 +31,7 @@ type Answer = OneshotReceiverOf<TypeConfig, std::io::Result<()>>;
 
 mod commit;
 mod recovery;
+mod room;
 mod state;
 
 const DEADLINE: Duration = Duration::from_secs(20);
