@@ -39,7 +39,7 @@ use crate::forget::Renewing;
 use crate::log::{Log, LogWatch, key_of};
 use crate::metrics::Counters;
 use background::Background;
-use snapshots::SnapshotBuilder;
+use snapshots::{Began, SnapshotBuilder};
 
 /// Entries applied before other tasks get their turn: at some 100 µs for a full one, a few milliseconds.
 const ENTRIES_PER_TURN: usize = 32;
@@ -109,6 +109,7 @@ pub(crate) struct Applier {
     pub(crate) ring: Arc<KeyRing>,
     pub(crate) lineage: Lineage,
     pub(crate) counters: Arc<Counters>,
+    pub(crate) began: watch::Sender<Began>,
     /// Who was removed, as of the newest applied entry.
     pub(crate) removed: watch::Sender<BTreeSet<NodeId>>,
     /// Where the reason goes that stops this node: openraft's own error carries less of it.
@@ -308,6 +309,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
                 }
             }
         }
+        self.began.send_replace(Began::now(&self.counters));
         Some(SnapshotBuilder { applier: self.clone(), is_needed: force })
     }
 
@@ -319,6 +321,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
         let installed = self.on_a_thread("installing a snapshot", move |this| this.install(&snapshot)).await;
         self.stop(installed.and_then(|()| self.load_removed()))?;
         self.counters.snapshots_installed.add(1);
+        self.began.send_replace(Began::now(&self.counters));
         info!(last = ?meta.last_log_id, "installed a snapshot");
         Ok(())
     }

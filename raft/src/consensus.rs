@@ -21,6 +21,7 @@ use zyflow_storage::types::NodeId;
 
 use crate::applier::Applier;
 use crate::applier::background::Background;
+use crate::applier::snapshots::Began;
 use crate::config::ConsensusConfig;
 use crate::delay::{self, Delays};
 use crate::error::{Fate, ProposeError, ReadError, StartError};
@@ -127,6 +128,7 @@ impl Consensus {
             ring: Arc::clone(&ring),
             lineage: config.lineage,
             counters: Arc::clone(&counters),
+            began: watch::Sender::new(Began::now(&counters)),
             removed: removed.clone(),
             fatal: fatal.clone(),
         };

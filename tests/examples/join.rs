@@ -2,7 +2,7 @@
 //! much.
 //!
 //! `cargo run -p zyflow-tests --example join -- [TASKS [NODES [WRITES]]]` (1000000 3 1000): so many nodes hold so many tasks, each made by an
-//! event of its own; another one joins while the log still has all of them. Then tasks are changed until the log is cut, and the next joins by a
+//! event of its own; another one joins while the log still has all of them. Then the data key is changed, which cuts the log, and the next joins by a
 //! snapshot, is stopped in order and killed, and started again each time. While both join, so many writes a second go on.
 //! `./x bench --join` does this with a release build.
 
@@ -13,7 +13,6 @@ use anyhow::{Context, ensure};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-use zyflow_client::read::{Consistency, Read};
 use zyflow_client::{Client, Profile, Session};
 use zyflow_machine::command::{Body, TaskField};
 use zyflow_machine::id::RecordId;
@@ -25,7 +24,7 @@ use zyflow_tests::usage::{bytes_in, memory_mib};
 /// Longest wait for one step.
 const WITHIN: Duration = Duration::from_mins(20);
 
-/// Writers that make the log grow.
+/// Writers that go on while a node joins.
 const WRITERS: usize = 16;
 
 #[tokio::main]
@@ -54,9 +53,8 @@ async fn main() -> anyhow::Result<()> {
     steady.stop().await?;
 
     let since = Instant::now();
-    let changed = cut_log(&harness, nodes, &client, &made).await?;
+    cut_log(&harness, nodes).await?;
     say("the log was cut", since);
-    println!("  tasks changed {changed}");
     let steady = Steady::start(&client, &made, writes);
     let since = Instant::now();
     let mut by_snapshot = join(&harness, second).await?;
@@ -165,38 +163,17 @@ async fn join(harness: &Harness, id: u64) -> anyhow::Result<Spare> {
     Ok(spare)
 }
 
-/// Changes tasks until the leader's log doesn't begin at the beginning any more.
-async fn cut_log(harness: &Harness, nodes: u64, client: &Client, tasks: &[RecordId]) -> anyhow::Result<usize> {
-    let mut changed = 0;
-    for round in tasks.chunks(WRITERS * 100).cycle() {
-        let shares = round.chunks(round.len().div_ceil(WRITERS));
-        let writers: Vec<_> = shares
-            .enumerate()
-            .map(|(slot, share)| {
-                let (session, share) = (Session::new(client.clone(), "changer".to_owned(), slot), share.to_vec());
-                tokio::spawn(async move {
-                    for task in share {
-                        let fields = vec![TaskField::Note("changed".repeat(30))];
-                        accepted(&session, Body::SetTask { task, expected: None, fields, mark: None }).await?;
-                        let fields = vec![TaskField::Note(String::new())];
-                        accepted(&session, Body::SetTask { task, expected: None, fields, mark: None }).await?;
-                    }
-                    anyhow::Ok(())
-                })
-            })
-            .collect();
-        for writer in writers {
-            writer.await??;
-        }
-        changed += 2 * round.len();
-        let has_cut = |id| zyflow_tests::text(&harness.cluster.layout().log(id)).contains("cutting the log");
-        if (1..=nodes).all(has_cut) {
-            break;
-        }
+/// Changes the data key: for that each node builds a snapshot and cuts its log, however little was written.
+async fn cut_log(harness: &Harness, nodes: u64) -> anyhow::Result<()> {
+    let key = harness.folder().join("new.key");
+    harness.json(&["key", "rotate", "--key", key.to_str().context("a path")?])?;
+    let has_cut = |id| zyflow_tests::text(&harness.cluster.layout().log(id)).contains("cutting the log");
+    let since = Instant::now();
+    while !(1..=nodes).all(has_cut) {
+        ensure!(since.elapsed() < WITHIN, "the log wasn't cut");
+        tokio::time::sleep(Duration::from_millis(100)).await;
     }
-    let read = Read { consistency: Consistency::Linearizable, at: None, within: WITHIN };
-    client.revision(read).await?;
-    Ok(changed)
+    Ok(())
 }
 
 fn members(harness: &Harness) -> anyhow::Result<Vec<Value>> {

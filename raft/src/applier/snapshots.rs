@@ -5,20 +5,41 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::time::Duration;
 
 use openraft::RaftSnapshotBuilder;
+use tokio::time::Instant;
 use tracing::{error, info, warn};
 use zyflow_storage::snapshot::{self, SnapshotError};
 use zyflow_storage::types::{SnapshotMeta, TypeConfig};
 
 use super::{Applier, ApplyError, Snapshot, SnapshotFile, log_id_of, stored_membership};
 use crate::fatal::chain;
+use crate::metrics::Counters;
 
 /// A snapshot up to this length is built whenever openraft asks: it takes a tenth of a second.
 const SMALL_BYTES: u64 = 16 << 20;
 
 /// The log doesn't grow longer than this for want of a snapshot: it is read once at every start.
 const LOG_BYTES_MAX: u64 = 1 << 30;
+
+/// A snapshot of a long log takes half of a small machine for as long as it is built. So in a burst of writes it waits this long after the last one,
+/// or after the start (docs/figures.md#bounds).
+const PAUSE: Duration = Duration::from_mins(5);
+
+/// When the newest snapshot was begun, or else the node was started.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Began {
+    at: Instant,
+    /// [`Counts::bytes_applied`](crate::Counts::bytes_applied) then.
+    bytes_applied: u64,
+}
+
+impl Began {
+    pub(crate) fn now(counters: &Counters) -> Self {
+        Self { at: Instant::now(), bytes_applied: counters.read().bytes_applied }
+    }
+}
 
 impl Applier {
     /// The newest complete snapshot of this node.
@@ -35,10 +56,17 @@ impl Applier {
         };
         let tables = self.tables.bytes_on_disk().map_err(ApplyError::State)?;
         let since = self.tables.applied().borrow().0.saturating_sub(covered);
+        let began = *self.began.borrow();
+        // The estimate also knows of what was applied before the start, but is too low where entries have become larger.
+        let (estimated, counted) = (
+            since.saturating_mul(self.counters.entry_bytes()),
+            self.counters.read().bytes_applied - began.bytes_applied,
+        );
         Ok(Prospect {
             needed: room_for(self.disk_free_bytes_min, newest, tables),
             newest,
-            log: since.saturating_mul(self.counters.entry_bytes()),
+            log: estimated.max(counted),
+            age: began.at.elapsed(),
         })
     }
 
@@ -78,13 +106,17 @@ pub(super) struct Prospect {
     newest: u64,
     /// Bytes of the log since then, about.
     log: u64,
+    /// Time since then, or since the start.
+    age: Duration,
 }
 
 impl Prospect {
-    /// A snapshot is written and read whole, however little has changed: so a large one waits until the log has grown as much, unless the disk
-    /// needs the room that the log takes.
+    /// A snapshot is written and read whole, however little has changed: so a large one waits until the log has grown as much, and gives way
+    /// to a burst of writes, unless the log is too long or the disk needs the room that it takes.
     pub(super) fn is_worth_it(&self, free: u64) -> bool {
-        self.newest <= SMALL_BYTES || self.log >= self.newest.min(LOG_BYTES_MAX) || free / 2 < self.needed
+        let is_due = self.newest <= SMALL_BYTES || self.log >= self.newest;
+        let is_burst = self.log > SMALL_BYTES && self.age < PAUSE;
+        (is_due && !is_burst) || self.log >= LOG_BYTES_MAX || free / 2 < self.needed
     }
 }
 

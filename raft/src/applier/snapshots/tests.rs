@@ -16,7 +16,6 @@ use zyflow_storage::tables::{Entry, EntryPayload, Position, Tables, TablesConfig
 
 use super::*;
 use crate::log::LogWatch;
-use crate::metrics::Counters;
 
 const LINEAGE: Lineage = Lineage([0x5a; 16]);
 /// What the log wants to stay free.
@@ -58,6 +57,7 @@ fn applier(dir: &Path, name: &str, room: &Arc<Room>) -> Applier {
         ring,
         lineage: LINEAGE,
         counters: Arc::new(Counters::default()),
+        began: watch::Sender::new(Began::now(&Counters::default())),
         removed: watch::Sender::new(BTreeSet::new()),
         fatal: watch::Sender::new(None),
     }
@@ -101,13 +101,35 @@ fn a_snapshot_may_take_as_much_as_the_last_one_or_the_tables() {
 
 #[test]
 fn a_large_snapshot_waits_until_the_log_has_grown_as_much() {
-    let prospect = |newest: u64, log: u64| Prospect { needed: 100 << 20, newest, log };
+    let prospect = |newest: u64, log: u64| Prospect { needed: 100 << 20, newest, log, age: PAUSE };
     let free = 10 << 30;
     assert!(prospect(SMALL_BYTES, 0).is_worth_it(free));
     assert!(!prospect(300 << 20, 299 << 20).is_worth_it(free));
     assert!(prospect(300 << 20, 300 << 20).is_worth_it(free));
     assert!(prospect(5 << 30, LOG_BYTES_MAX).is_worth_it(free), "a long log makes a start slow");
     assert!(prospect(300 << 20, 1 << 20).is_worth_it(150 << 20), "the disk needs what the log takes");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_gives_way_to_a_burst_but_not_for_ever() {
+    let (dir, room) = (tempfile::tempdir().unwrap(), Arc::new(Room(AtomicU64::new(10 << 30))));
+    let mut applier = applier(dir.path(), "tables", &room);
+    apply(&applier, 1..=5);
+    applier.tables.flush().unwrap();
+    let mut is_built = async |grown: u64, after: Duration| {
+        applier.counters.bytes_applied.add(usize::try_from(grown).unwrap());
+        tokio::time::advance(after).await;
+        applier.try_create_snapshot_builder(false).await.is_some()
+    };
+    let second = Duration::from_secs(1);
+    assert!(is_built(SMALL_BYTES, second).await, "a short log is no burst");
+    assert!(!is_built(SMALL_BYTES + 1, PAUSE.saturating_sub(second)).await);
+    assert!(is_built(0, second).await, "the pause is over");
+    assert!(!is_built(LOG_BYTES_MAX - 1, second).await, "the next pause has begun");
+    assert!(is_built(1, second).await, "a long log makes a start slow");
+    assert!(!is_built(SMALL_BYTES + 1, second).await);
+    room.0.store(FREE_MIN + applier.tables.bytes_on_disk().unwrap() * 3 / 2, Ordering::Relaxed);
+    assert!(applier.try_create_snapshot_builder(false).await.is_some(), "the disk needs what the log takes");
 }
 
 #[test]
