@@ -139,7 +139,8 @@ impl Worker {
         let (sender, lines) = channel();
         let output = BufReader::new(child.stdout.take().unwrap());
         std::thread::spawn(move || {
-            for line in output.lines().map_while(Result::ok) {
+            // The test harness prints lines of its own, before the log is open.
+            for line in output.lines().map_while(Result::ok).filter(|line| line.contains("acknowledged")) {
                 if sender.send(line).is_err() {
                     return;
                 }
