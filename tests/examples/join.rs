@@ -167,6 +167,8 @@ async fn join(harness: &Harness, id: u64) -> anyhow::Result<Spare> {
 async fn cut_log(harness: &Harness, nodes: u64) -> anyhow::Result<()> {
     let key = harness.folder().join("new.key");
     harness.json(&["key", "rotate", "--key", key.to_str().context("a path")?])?;
+    // The next node needs it.
+    std::fs::copy(&key, harness.cluster.layout().dir().join("keys/data.key"))?;
     let has_cut = |id| zyflow_tests::text(&harness.cluster.layout().log(id)).contains("cutting the log");
     let since = Instant::now();
     while !(1..=nodes).all(has_cut) {
