@@ -23,7 +23,7 @@ const SMALL_BYTES: u64 = 16 << 20;
 /// The log doesn't grow longer than this for want of a snapshot: it is read once at every start.
 const LOG_BYTES_MAX: u64 = 1 << 30;
 
-/// A snapshot of a long log takes half of a small machine for as long as it is built. So in a burst of writes it waits this long after the last one,
+/// A snapshot of a long log takes much of a small machine for as long as it is built. So in a burst of writes it waits at least this long after the last one,
 /// or after the start (docs/figures.md#bounds).
 const PAUSE: Duration = Duration::from_mins(5);
 

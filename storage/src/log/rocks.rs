@@ -3,7 +3,7 @@
 //! A log is written once, read while it is hot, and dropped from the front. So: a write buffer large enough that most
 //! entries are purged before they would reach a table file, no compression (payloads are ciphertext), recycled WAL files
 //! (a sync then changes no metadata), one column family, no write stalls by compaction debt. Large entries go to blob
-//! files, which a compaction doesn't copy: every table file has the mark, so all of them overlap and are written anew.
+//! files, which a compaction doesn't copy: each batch writes the same first key, so all table files overlap and are rewritten.
 
 use std::{
     ops::Range,
