@@ -37,5 +37,6 @@ pub mod stream;
 pub mod telemetry;
 mod touched;
 mod traces;
+mod turns;
 pub mod upgrade;
 pub mod webhook;

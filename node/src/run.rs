@@ -1,7 +1,7 @@
 //! One node, from its configuration to its end.
 //!
 //! ```text
-//!   thread "main":  consensus, peer port, API port        one thread on purpose: batches stay large
+//!   thread "main":  consensus, peer port, API port        one thread on purpose: batches stay large; calls take turns
 //!   thread "files": checkouts                             may wait for files
 //!   threads "web":  HTTP ports, console, webhook, traces  may compute large answers
 //!   their own:      log writer, SQLite writer             blocking IO
@@ -62,6 +62,7 @@ use crate::services::watch::WatchService;
 use crate::services::wire::QueryWire;
 use crate::stream::ApiStream;
 use crate::traces;
+use crate::turns::Turns;
 use crate::upgrade::Upgrader;
 use crate::webhook::Notifier;
 
@@ -481,11 +482,12 @@ async fn serve_api(
     let (health, health_service) = tonic_health::server::health_reporter();
     health.set_serving::<propose_server::ProposeServer<ProposeService>>().await;
     health.set_serving::<query_server::QueryServer<QueryService>>().await;
+    let turns = Turns::start();
     let served = Server::builder()
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_concurrent_streams(4_096)
-        .layer(layer_fn(move |inner| Guarded::new(inner, rights.clone())))
+        .layer(layer_fn(move |inner| turns.wrap(Guarded::new(inner, rights.clone()))))
         .add_service(propose.max_decoding_message_size(MESSAGE_BYTES_MAX))
         .add_service(lookup_server::LookupServer::new(query.clone()))
         .add_service(QueryWire::new(query))

@@ -237,7 +237,22 @@ impl Consensus {
         self.submit(command, deadline).await
     }
 
-    /// The same whatever the level is.
+    /// Refuses a command that may take `patience`, if so much waits that [`Self::propose`] would. It spares the work of preparing that command.
+    ///
+    /// # Errors
+    /// [`ProposeError::Overloaded`].
+    pub fn check_room(&self, patience: Duration) -> Result<(), ProposeError> {
+        let shared = &self.inner.shared;
+        let refusal = shared.pace().early_refusal(patience, Instant::now());
+        // Where there is a graver reason, proposing names it.
+        let Some(refusal) = refusal.filter(|_| shared.has_quorum() && shared.failure().is_none()) else {
+            return Ok(());
+        };
+        shared.counters.proposals.add(1);
+        Err(refusal)
+    }
+
+    /// The same as [`Self::propose`], whatever the level is.
     pub(crate) async fn submit(&self, command: Command, deadline: Instant) -> Result<Outcome, ProposeError> {
         let shared = &self.inner.shared;
         shared.counters.proposals.add(1);

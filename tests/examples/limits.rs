@@ -15,15 +15,10 @@ use std::time::Instant;
 use anyhow::{Context, bail};
 use futures::{StreamExt, TryStreamExt};
 use zyflow_client::Session;
-use zyflow_machine::command::{Body, TaskField};
 use zyflow_machine::id::RecordId;
-use zyflow_machine::record::Status;
-use zyflow_tests::plenty::{NOW, accepted, fill};
+use zyflow_tests::plenty::{BATCH, NOW, accepted, batch, fill};
 use zyflow_tests::usage::bytes_in;
 use zyflow_tests::{Harness, WITHIN};
-
-/// Edits in one command.
-const BATCH: usize = 100;
 
 /// Commands under way at once.
 const UNDER_WAY: usize = 16;
@@ -61,20 +56,6 @@ async fn batches(edits: usize) -> anyhow::Result<()> {
         println!("{part}: {} MiB, {} bytes for each edit", bytes >> 20, bytes / u64::try_from(edits)?);
     }
     compression::tell()
-}
-
-/// The edits from number `first` on. They go round the tasks, and each ticks a box or takes the tick back.
-fn batch(tasks: &[RecordId], first: usize) -> Body {
-    let tick = |number: usize| {
-        let status = if (number / tasks.len()).is_multiple_of(2) { Status::Done } else { Status::Todo };
-        Body::SetTask {
-            task: tasks[number % tasks.len()],
-            expected: None,
-            fields: vec![TaskField::Status(status)],
-            mark: None,
-        }
-    };
-    Body::Group { bodies: (first..first + BATCH).map(tick).collect() }
 }
 
 /// Makes these edits, and says how many a second that were until the SQLite of every node had them.

@@ -5,6 +5,7 @@
 
 pub mod authority;
 pub mod delays;
+pub mod flood;
 pub mod load;
 pub mod people;
 pub mod plans;
@@ -111,6 +112,15 @@ impl Harness {
         let said = self.zyflow(&[&["-o", "json", "--yes"], args].concat())?;
         ensure!(said.code == 0, "{args:?}: {said:#?}");
         Ok(serde_json::from_str(&said.out)?)
+    }
+
+    /// The highest term of any node: each election raises it.
+    ///
+    /// # Errors
+    /// Where a node doesn't answer.
+    pub async fn term(&self) -> anyhow::Result<u64> {
+        let statuses = self.cluster.client().node_statuses(WITHIN).await;
+        statuses.into_iter().try_fold(0, |term, status| Ok(status?.term.max(term)))
     }
 
     /// A folder for whatever a test needs besides.

@@ -5,12 +5,16 @@ use std::time::Duration;
 
 use zyflow_client::read::{Consistency, Read};
 use zyflow_client::{Client, Session};
-use zyflow_machine::command::{Anchor, BlockOp, Body, EditMode, NewBlock};
+use zyflow_machine::command::{Anchor, BlockOp, Body, EditMode, NewBlock, TaskField};
 use zyflow_machine::id::RecordId;
 use zyflow_machine::outcome::Outcome;
+use zyflow_machine::record::Status;
 
 /// Tasks of one change: a file of 400 KB.
 pub const TASKS_PER_CHANGE: usize = 10_000;
+
+/// Edits in one [`batch`].
+pub const BATCH: usize = 100;
 
 /// Longest wait for one command.
 const WITHIN: Duration = Duration::from_mins(20);
@@ -67,6 +71,21 @@ fn block(number: usize) -> NewBlock {
         mark: " ".to_owned(),
         text: format!("] {number} what somebody has to do\n"),
     }
+}
+
+/// [`BATCH`] edits from number `first` on. They go round the tasks, and each ticks a box or takes the tick back.
+#[must_use]
+pub fn batch(tasks: &[RecordId], first: usize) -> Body {
+    let tick = |number: usize| {
+        let status = if (number / tasks.len()).is_multiple_of(2) { Status::Done } else { Status::Todo };
+        Body::SetTask {
+            task: tasks[number % tasks.len()],
+            expected: None,
+            fields: vec![TaskField::Status(status)],
+            mark: None,
+        }
+    };
+    Body::Group { bodies: (first..first + BATCH).map(tick).collect() }
 }
 
 /// Proposes a command that has to be accepted, and returns what it created.

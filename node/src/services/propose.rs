@@ -31,7 +31,7 @@ use zyflow_storage::tables::{Tables, TablesError};
 
 use crate::metrics::Metrics;
 use crate::rights::{Asker, Looked, Rights, Scope as Place, asker};
-use crate::services::{read_error, tables_error};
+use crate::services::{propose_error, read_error, tables_error};
 use crate::traces::{Parent, Proposal};
 
 /// Commands of one stream that may be under way: more than the 256 that a session's window could answer again.
@@ -99,13 +99,15 @@ impl ProposeService {
     }
 
     async fn propose(&self, sender: &Asker, request: ProposeRequest) -> Result<Outcome, ApiError> {
+        let patience = patience(&request);
+        self.rights.consensus().check_room(patience).map_err(|error| propose_error(&error))?;
         let call = Call::try_from(request).map_err(|error: ConvertError| ApiError::from(error))?;
         if call.command.body.since() >= Level(4) {
             let message = "use Admin.Forget (`zyflow forget`) to forget a text: it first checks which records have it";
             return Err(ApiError::new(ErrorCode::Invalid, message));
         }
         let _timed = Metrics::time_command(&call.command.body);
-        let deadline = Instant::now() + call.deadline.unwrap_or(TIMEOUT_DEFAULT).min(TIMEOUT_MAX);
+        let deadline = Instant::now() + patience;
         if let Some((scope, to)) = rollback(&call.command.body) {
             let looked = self.rights.look(sender)?;
             if looked.allowed.cluster != Some(Role::Admin) {
@@ -146,6 +148,14 @@ impl ProposeService {
     }
 }
 
+/// How long a command may take.
+fn patience(request: &ProposeRequest) -> Duration {
+    match request.deadline_ms {
+        0 => TIMEOUT_DEFAULT,
+        millis => Duration::from_millis(millis).min(TIMEOUT_MAX),
+    }
+}
+
 /// The last command of a session.
 struct Last {
     request: RequestId,
@@ -156,10 +166,7 @@ struct Last {
 
 impl Last {
     fn of(request: &ProposeRequest) -> Option<Self> {
-        let wait = match request.deadline_ms {
-            0 => TIMEOUT_DEFAULT,
-            millis => Duration::from_millis(millis).min(TIMEOUT_MAX),
-        };
+        let wait = patience(request);
         let author = request.author.clone().unwrap_or_default().into();
         let request = request.request_id.filter(|_| request.last)?.try_into().ok()?;
         Some(Self { request, author, until: Instant::now() + wait * ASKED_AGAIN })

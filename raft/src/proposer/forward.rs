@@ -23,9 +23,10 @@ use super::answer::{self, Received};
 use super::{Answer, Proposal};
 use crate::config::millis;
 use crate::error::ProposeError;
-use crate::network::peers::{Lane, Peers};
+use crate::network::peers::Lane;
 use crate::network::proto;
 use crate::network::wire::len_u64;
+use crate::shared::Shared;
 
 /// Commands under way to the leader at once, and the most that a leader takes from one peer.
 pub(crate) const FORWARDED_MAX: usize = 4096;
@@ -52,20 +53,20 @@ pub(crate) struct ForwardLink {
 impl ForwardLink {
     /// Opens a link to a leader. `returned` gets what has to be proposed again.
     pub(crate) fn open(
-        peers: Arc<Peers>,
+        shared: Arc<Shared>,
         leader: NodeId,
         address: String,
         returned: mpsc::UnboundedSender<Vec<Proposal>>,
     ) -> Self {
         let (tx, rx) = mpsc::channel(FORWARDED_MAX);
-        let task = LinkTask { peers, leader, address, rx, under_way: BTreeMap::new(), next: 0, returned };
+        let task = LinkTask { shared, leader, address, rx, under_way: BTreeMap::new(), next: 0, returned };
         tokio::spawn(task.run());
         Self { leader, tx }
     }
 }
 
 struct LinkTask {
-    peers: Arc<Peers>,
+    shared: Arc<Shared>,
     leader: NodeId,
     address: String,
     rx: mpsc::Receiver<Proposal>,
@@ -95,7 +96,7 @@ impl LinkTask {
 
     async fn open(&mut self) -> Result<(mpsc::Sender<proto::ForwardRequest>, Streaming<proto::ForwardReply>), String> {
         let (messages, rx) = mpsc::channel(MESSAGES_WAITING_MAX);
-        let mut client = self.peers.client(self.leader, &self.address, Lane::Bulk);
+        let mut client = self.shared.peers.client(self.leader, &self.address, Lane::Bulk);
         let opening = client.forward(Request::new(ReceiverStream::new(rx)));
         match timeout(OPEN_DEADLINE, opening).await {
             Ok(Ok(response)) => Ok((messages, response.into_inner())),
@@ -105,7 +106,7 @@ impl LinkTask {
     }
 
     fn refused(&self, status: &Status) -> String {
-        self.peers.note_refusal(self.leader, status);
+        self.shared.peers.note_refusal(self.leader, status);
         status.to_string()
     }
 
@@ -150,7 +151,7 @@ impl LinkTask {
 
     fn pack(&mut self, proposals: Vec<Proposal>) -> Vec<proto::ForwardRequest> {
         let now = Instant::now();
-        let empty = || proto::ForwardRequest { from: self.peers.own, to: self.leader, commands: Vec::new() };
+        let empty = || proto::ForwardRequest { from: self.shared.peers.own, to: self.leader, commands: Vec::new() };
         let (mut messages, mut filled) = (vec![empty()], 0);
         for proposal in proposals {
             if proposal.ticket.is_abandoned() || !proposal.ticket.phase.submit() {
@@ -158,7 +159,7 @@ impl LinkTask {
             }
             let (ticket, remaining) = (self.next, proposal.ticket.deadline.saturating_duration_since(now));
             self.next += 1;
-            let margin = MARGIN + self.peers.distances.to(self.leader);
+            let margin = MARGIN + self.shared.peers.distances.to(self.leader);
             let timeout_ms = millis(remaining.checked_sub(margin).unwrap_or(remaining / 2));
             let batch = Batch { stamped: ClusterTime(0), commands: vec![proposal.command] };
             let command = format::encode_batch(&batch);
@@ -179,18 +180,24 @@ impl LinkTask {
             let command = commands.pop().expect("invariant: the batch was made of one command");
             self.under_way.insert(ticket, Proposal { command, ticket: proposal.ticket });
         }
-        self.peers.counters.forwarded_out.add(messages.iter().map(|message| message.commands.len()).sum());
+        self.shared.peers.counters.forwarded_out.add(messages.iter().map(|message| message.commands.len()).sum());
         messages.retain(|message| !message.commands.is_empty());
         messages
     }
 
     fn answer(&mut self, reply: proto::ForwardReply) {
-        self.peers.hear(self.leader);
+        self.shared.peers.hear(self.leader);
         let mut again = Vec::new();
         for answer in reply.answers {
             let Some(proposal) = self.under_way.remove(&answer.ticket) else { continue };
             match answer::read(answer) {
-                Received::Final(answer) => proposal.ticket.answer(answer),
+                Received::Final(answer) => {
+                    if let Answer::Error(refusal) = &answer {
+                        let patience = proposal.ticket.deadline.saturating_duration_since(proposal.ticket.since);
+                        self.shared.pace().leader_refused(refusal, patience, self.under_way.len(), Instant::now());
+                    }
+                    proposal.ticket.answer(answer);
+                }
                 Received::Again => {
                     proposal.ticket.phase.withdraw();
                     again.push(proposal);

@@ -8,6 +8,9 @@
 //! Only a queue that stands tells how much can be done: while it empties between writes, a slow trickle only means that little is
 //! asked for. So a burst into an idle node is never refused, and what it can't do in time is told so when the time is up.
 //!
+//! A follower's own queue doesn't stand, because the leader refuses quickly. So a follower repeats the leader's refusal for a moment, and spares both of
+//! them the work of forwarding.
+//!
 //! Pure: the time is an argument.
 
 use std::time::Duration;
@@ -21,6 +24,8 @@ use crate::network::wire::len_u64;
 const STANDING_MIN: Duration = Duration::from_millis(250);
 /// What is older than this counts half: the pace follows a load that changes within seconds.
 const HALF_LIFE: Duration = Duration::from_secs(2);
+/// The longest that a follower repeats the leader's refusal.
+const REPEATED_MAX: Duration = Duration::from_millis(100);
 
 /// The pace at which the queue of one node empties.
 #[derive(Debug, Default)]
@@ -33,6 +38,16 @@ pub(crate) struct Pace {
     waiting: usize,
     /// How long a write takes from the queue to the answers at least: the shortest of the last ones.
     write: Duration,
+    repeated: Option<Repeated>,
+}
+
+/// The leader's refusal, as a follower repeats it.
+#[derive(Debug)]
+struct Repeated {
+    refusal: ProposeError,
+    /// Whoever waits longer than this may still have their turn.
+    patience: Duration,
+    until: Instant,
 }
 
 impl Pace {
@@ -61,6 +76,29 @@ impl Pace {
     /// The queue is empty, or stands for a reason that says nothing about the pace: nobody leads, or the leader may not write.
     pub(crate) fn rest(&mut self) {
         (self.since, self.left, self.waiting) = (None, 0, 0);
+    }
+
+    /// Notes how the leader has refused a command that could take `patience`, while `own` others of this node were with it.
+    pub(crate) fn leader_refused(&mut self, refusal: &ProposeError, patience: Duration, own: usize, now: Instant) {
+        let ProposeError::Overloaded { backlog, .. } = *refusal else { return };
+        // Far shorter than the leader's queue, which so never runs empty; and a node that isn't the cause keeps its chance at the leader.
+        let percent = u32::try_from(len_u64(own).min(backlog) * 100 / backlog.max(1)).unwrap_or(100);
+        let until = now + (patience / 16).min(REPEATED_MAX) * percent / 100;
+        self.repeated = Some(Repeated { refusal: refusal.clone(), patience: patience + patience / 8, until });
+    }
+
+    /// Why a new command that may take `patience` needn't even be looked at.
+    pub(crate) fn early_refusal(&self, patience: Duration, now: Instant) -> Option<ProposeError> {
+        match &self.repeated {
+            Some(repeated) if now < repeated.until && patience <= repeated.patience => Some(repeated.refusal.clone()),
+            Some(_) | None => self.refusal_of_new(self.waiting, patience, now),
+        }
+    }
+
+    /// Why a command isn't let into the queue behind `ahead` others.
+    pub(crate) fn refusal_of_new(&self, ahead: usize, patience: Duration, now: Instant) -> Option<ProposeError> {
+        // The pace varies: a queue that is filled to the last moment has many answers come just too late.
+        self.refusal(ahead, patience * 3 / 4, now)
     }
 
     /// Why a command behind `ahead` others that may take `patience` is refused now; `None`: its turn may come in time.
@@ -147,6 +185,34 @@ mod tests {
         assert!(pace.verdict().is_some(), "whose time runs out in it is told that too much waits");
         pace.passed_on(8000, 0, now + SECOND);
         assert_eq!((pace.refusal(8000, SECOND, now + 2 * SECOND), pace.verdict()), (None, None));
+    }
+
+    #[test]
+    fn what_the_queue_would_refuse_is_refused_early() {
+        let (mut pace, now) = standing();
+        assert!(pace.early_refusal(6 * SECOND, now).is_some());
+        assert_eq!(pace.early_refusal(7 * SECOND, now), None);
+        pace.rest();
+        assert_eq!(pace.early_refusal(6 * SECOND, now), None);
+    }
+
+    #[test]
+    fn a_follower_that_fills_the_leaders_queue_repeats_its_refusal_for_a_moment() {
+        let (mut pace, now) = (Pace::default(), Instant::now());
+        let refusal = ProposeError::Overloaded { backlog: 1000, limit: 900 };
+        pace.leader_refused(&refusal, 2 * SECOND, 1000, now);
+        assert_eq!(pace.early_refusal(2 * SECOND, now + REPEATED_MAX / 2), Some(refusal));
+        assert_eq!(pace.early_refusal(3 * SECOND, now), None, "who waits longer asks the leader");
+        assert_eq!(pace.early_refusal(2 * SECOND, now + REPEATED_MAX), None);
+    }
+
+    #[test]
+    fn a_follower_repeats_neither_the_load_of_others_nor_other_refusals() {
+        let (mut pace, now) = (Pace::default(), Instant::now());
+        pace.leader_refused(&ProposeError::Overloaded { backlog: 1000, limit: 900 }, 2 * SECOND, 3, now);
+        assert_eq!(pace.early_refusal(2 * SECOND, now), None);
+        pace.leader_refused(&ProposeError::DiskFull { free: 1, needed: 2 }, 2 * SECOND, 1000, now);
+        assert_eq!(pace.early_refusal(2 * SECOND, now), None);
     }
 
     #[test]

@@ -167,8 +167,7 @@ impl Proposer {
         let now = Instant::now();
         for proposal in proposals {
             let patience = proposal.ticket.deadline.saturating_duration_since(now);
-            // The pace varies: a queue that is filled to the last moment has many answers come just too late.
-            let refusal = self.shared.pace().refusal(self.waiting.len(), patience * 3 / 4, now);
+            let refusal = self.shared.pace().refusal_of_new(self.waiting.len(), patience, now);
             match refusal {
                 None => self.waiting.push_back(proposal),
                 Some(overloaded) => proposal.ticket.answer(Answer::Error(overloaded)),
@@ -255,7 +254,7 @@ impl Proposer {
         let mut passed_on = 0;
         let link = self.link.get_or_insert_with(|| {
             debug!(leader = node, "forwarding to the leader");
-            ForwardLink::open(Arc::clone(&self.shared.peers), node, address, self.returned_tx.clone())
+            ForwardLink::open(Arc::clone(&self.shared), node, address, self.returned_tx.clone())
         });
         while let Some(proposal) = self.waiting.pop_front() {
             match link.tx.try_send(proposal) {

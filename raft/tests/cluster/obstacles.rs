@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use tokio::time::Instant;
-use zyflow_raft::{Clock, ConsensusConfig, NodeId, ProposeError, SystemClock};
+use zyflow_raft::{Clock, ConsensusConfig, NodeId, NodeInfo, ProposeError, SystemClock};
 
 use super::support::{Cluster, PATIENCE, never, numbered, project, soon, steady, until};
 
@@ -224,4 +224,51 @@ async fn what_can_not_be_served_in_time_is_refused_and_does_not_time_out() {
     cluster.fabric.heal(leader, &[1, 2, 3]);
     let (served, _) = patient.await.unwrap();
     assert!(served.is_ok(), "{served:?}");
+}
+
+/// The leader's writes stand still, because it reaches only one of four followers. All that waits is of that follower.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leader_and_the_follower_that_fills_its_queue_refuse_before_they_see_a_command() {
+    let ids = [1, 2, 3, 4, 5];
+    let cluster = Cluster::of(&ids, |config| {
+        steady(config);
+        config.writes_in_flight = 1;
+    })
+    .await;
+    let members = ids.map(|id| (id, NodeInfo::at(cluster.node(id).address.clone())));
+    cluster.node(1).consensus().initialize(members.into()).await.unwrap();
+    let leader = cluster.leader().await;
+    cluster.settle().await;
+    let others: Vec<NodeId> = ids.into_iter().filter(|id| *id != leader).collect();
+    let (follower, cut_off) = (cluster.node(others[0]).consensus(), &others[1..]);
+    let leads = cluster.node(leader).consensus();
+    let propose = |name: String| {
+        let follower = follower.clone();
+        tokio::spawn(async move { follower.propose(project(&name), soon()).await })
+    };
+    let hasty = Duration::from_millis(400);
+    assert_eq!((leads.check_room(hasty), follower.check_room(hasty)), (Ok(()), Ok(())));
+
+    cluster.fabric.isolate(leader, cut_off);
+    let sealed = leads.counts().commands_sealed;
+    let mut patient = vec![propose("under way".to_owned())];
+    until("a write that stands still", || (leads.counts().commands_sealed > sealed).then_some(())).await;
+    patient.extend((0..10).map(|at| propose(format!("patient {at}"))));
+    until("the leader's refusal", || leads.check_room(hasty).err()).await;
+    let refusal = loop {
+        let refused = follower.propose(project("hasty"), Instant::now() + hasty).await;
+        assert!(matches!(refused, Err(ProposeError::Overloaded { .. })), "{refused:?}");
+        // On a busy machine the moment may be over by now.
+        if let Err(refusal) = follower.check_room(hasty) {
+            break refusal;
+        }
+    };
+    assert!(matches!(refusal, ProposeError::Overloaded { backlog: 10, .. }), "{refusal:?}");
+    assert_eq!((leads.check_room(PATIENCE), follower.check_room(PATIENCE)), (Ok(()), Ok(())));
+
+    cluster.fabric.heal(leader, cut_off);
+    for proposing in patient {
+        proposing.await.unwrap().unwrap();
+    }
+    until("room on both", || leads.check_room(hasty).and(follower.check_room(hasty)).ok()).await;
 }
