@@ -265,7 +265,8 @@ cmd_help() {
 ./x bench --vs etcd [S]  writes and reads beside etcd (the one in PATH, or built with Go), in turn, S seconds each (60)
 ./x bench --batches [N]  how fast N edits (1,000,000) are recorded in batches, and the bytes on disk for each
 ./x bench --bounds [S]  each figure beside its bound: the same load without the work that limits it, in turn, S seconds each (3)
-./x bench --overload [S]  ten times the load that the cluster takes, for S seconds (60); --growth [N]: N tasks (1,000,000) beside a tenth
+./x bench --overload [S]  ten times the load that the cluster takes, at the leader and then at a follower, S seconds each (60)
+./x bench --growth [N]  the figures with N tasks (1,000,000), as ratios to those with a tenth
 ./x bench --reads   queries and lists of now and of the past, as ratios (release build)
 ./x bench --join [N [NODES]]  seconds, memory and disk that joining N tasks costs (1,000,000 on 3 nodes), by the log and by a snapshot
 ./x bench --agents [N [P [E [S]]]]  what N workstations cost that follow P projects, and how long E edits a second take, S seconds long

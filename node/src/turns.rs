@@ -24,8 +24,9 @@ use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::{Service, http};
 
-/// How long calls run before the others do. A commit needs the thread several times, and may wait so long each time.
-const SLICE: Duration = Duration::from_millis(1);
+/// How long calls run before the others do. It is far below the time between two heartbeats, and long enough that a busy leader gets to read
+/// what it has to refuse: with 1 ms, refusals take seconds.
+const SLICE: Duration = Duration::from_millis(20);
 
 /// The turns of all calls on one thread. Clones share them.
 #[derive(Clone)]

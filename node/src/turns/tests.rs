@@ -9,7 +9,7 @@ use tokio::task::JoinHandle;
 use super::*;
 
 /// Requests that each caller has sent before the first is read.
-const REQUESTS: usize = 20;
+const REQUESTS: usize = 10;
 
 /// Whose request was read, in their order; `None`: another task ran.
 type Order = Arc<Mutex<Vec<Option<usize>>>>;
@@ -19,6 +19,7 @@ async fn call(turns: &Turns, caller: usize, order: &Order) -> InTurns<Body> {
     let service = tower::service_fn(|request: http::Request<Body>| {
         let order = Arc::clone(order);
         let read = request.into_body().into_data_stream().for_each(move |_| {
+            // This is the work: it keeps the thread for a slice.
             std::thread::sleep(SLICE);
             order.lock().unwrap().push(Some(caller));
             std::future::ready(())
@@ -53,7 +54,7 @@ async fn order_of(callers: usize) -> Vec<Option<usize>> {
 
 #[tokio::test]
 async fn other_tasks_wait_no_longer_for_many_calls_than_for_one() {
-    for callers in [1, 30] {
+    for callers in [1, 10] {
         let order = order_of(callers).await;
         assert_eq!(order.iter().flatten().count(), callers * REQUESTS);
         let longest = order.split(Option::is_none).map(<[_]>::len).max().unwrap();
