@@ -1,7 +1,7 @@
 //! Compiles the program that was written against the released client library, against the library as it is now.
 //!
 //! Cargo would compile the library and all that it depends on once more, for a program outside the workspace. So the program is given to the compiler
-//! alone, with the libraries that the commands `zyflow` and `zyflowd` have been built from.
+//! alone, with the libraries that this test has been built from.
 
 use std::collections::BTreeMap;
 use std::io::Cursor;
@@ -28,7 +28,7 @@ pub fn compile(release: &Release) -> anyhow::Result<PathBuf> {
     rustc.args(std::env::var("RUSTFLAGS").unwrap_or_default().split_whitespace());
     for (name, dependency) in manifest["dependencies"].as_table().context("dependencies")? {
         let name = code_name(name);
-        let library = libraries.get(&name).with_context(|| format!("{name} isn't among the libraries of zyflow"))?;
+        let library = libraries.get(&name).with_context(|| format!("{name} isn't among the libraries of this test"))?;
         if let Some(path) = dependency.get("path").and_then(toml::Value::as_str) {
             let folder = path.replace(PROJECT, &project.display().to_string());
             ensure!(library.manifest == Path::new(&folder).join("Cargo.toml"), "{name} isn't in {folder} any more");
@@ -47,11 +47,12 @@ struct Library {
     file: PathBuf,
 }
 
-/// The libraries of `zyflow`, by the names that code has for them. They have been built with it, so Cargo only says where they are.
+/// The libraries of this test, by the names that code has for them. They have been built with it, so Cargo only says where they are.
 fn libraries(project: &Path) -> anyhow::Result<BTreeMap<String, Library>> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(project).args(["build", "--quiet", "--locked", "--offline", "--message-format=json"]);
-    let said = done(cargo.args(["-p", "zyflow-node", "-p", "zyflow-client", "--lib"]))?;
+    // As `./x test` selects them: fewer packages would have other features, and be compiled again.
+    let said = done(cargo.args(["--workspace", "--test", "released"]))?;
     let mut libraries = BTreeMap::new();
     for message in Message::parse_stream(Cursor::new(said)) {
         let Message::CompilerArtifact(artifact) = message? else { continue };
