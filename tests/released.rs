@@ -26,8 +26,11 @@ use anyhow::{Context, ensure};
 use cluster::{Cluster, Program};
 use data::OldData;
 use release::Release;
+use zyflow_client::Session;
+use zyflow_machine::command::Body;
 use zyflow_tests::load::{Load, first_tasks};
-use zyflow_tests::{Harness, check, zyflow};
+use zyflow_tests::plenty::fill;
+use zyflow_tests::{Harness, WITHIN, check, zyflow};
 
 /// Writers during an upgrade.
 const WRITERS: usize = 4;
@@ -100,6 +103,29 @@ async fn the_released_program_comes_back_until_the_level_rises() -> anyhow::Resu
     let refused = format!("{refused:#}");
     ensure!(refused.contains("this release knows 1"), "{refused}");
     cluster.run(1, Program::Present).await?;
+    cluster.is_one()?;
+    cluster.stop().await
+}
+
+/// The released program never writes blob files. As the leader, it reads them for a follower that is behind.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_released_program_reads_a_log_with_blob_files() -> anyhow::Result<()> {
+    let Some(release) = Release::find()? else { return Ok(()) };
+    let mut cluster = Cluster::start(&release).await?;
+    cluster.run(1, Program::Present).await?;
+    cluster.dev.stop_node(3).await?;
+    fill(cluster.dev.client(), 1_000).await?;
+    // A start flushes what the WAL holds.
+    cluster.run(1, Program::Present).await?;
+    let mut files = std::fs::read_dir(cluster.dev.layout().data(1).join("log/rocks"))?.flatten();
+    ensure!(files.any(|file| file.path().extension().is_some_and(|end| end == "blob")), "the log has no blob file");
+    cluster.run(1, Program::Released).await?;
+    // Only node 1 has the large entry then, and it commits nothing before node 3 has it too.
+    cluster.dev.stop_node(2).await?;
+    cluster.dev.restart(3).await?;
+    let session = Session::new(cluster.dev.client().clone(), "writer", 0);
+    session.propose(Body::CreateProject { name: "after".to_owned(), files: Vec::new() }, WITHIN).await?;
+    cluster.dev.restart(2).await?;
     cluster.is_one()?;
     cluster.stop().await
 }
