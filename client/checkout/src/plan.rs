@@ -25,6 +25,7 @@
 
 mod known_lines;
 pub mod moved;
+mod overwritten;
 pub mod pulled;
 mod remembered;
 pub(crate) mod start;
@@ -38,7 +39,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zyflow_machine::command::{Body, EditMode, NewBlock, NewConflict};
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_spec::{Document, Known, Merge, Op, Settled, Strategies, merge3, parse, parse_known, settle};
+use zyflow_spec::{Conflict, Document, Known, Merge, Op, Settled, Strategies, merge3, parse, parse_known, settle};
 
 pub use start::{Origin, Reason, Start, choose};
 
@@ -313,9 +314,17 @@ fn from_start(input: &Input<'_>, change: RecordId, save: &Save<'_>, start: Start
     };
     let overruled = known_lines::overruled(&shown[start.index].text.blocks, document, &cluster.blocks, &merge);
     let unseen = unseen.into_iter().chain(twice).chain(overruled);
-    let recorded: BTreeSet<_> = merge.conflicts.iter().map(|conflict| (conflict.id, conflict.field)).collect();
-    merge.conflicts.extend(unseen.filter(|conflict| !recorded.contains(&(conflict.id, conflict.field))));
+    add_conflicts(&mut merge.conflicts, unseen);
+    if !is_stale {
+        add_conflicts(&mut merge.conflicts, overwritten::overwritten(seen, document, &cluster.blocks, &merge.ops));
+    }
     after(input, change, base, local, document, cluster, merge, Some(start))
+}
+
+/// Adds those of `more` whose field has no conflict yet.
+fn add_conflicts(conflicts: &mut Vec<Conflict<RecordId>>, more: impl IntoIterator<Item = Conflict<RecordId>>) {
+    let recorded: BTreeSet<_> = conflicts.iter().map(|conflict| (conflict.id, conflict.field)).collect();
+    conflicts.extend(more.into_iter().filter(|conflict| !recorded.contains(&(conflict.id, conflict.field))));
 }
 
 /// The blocks that a merge deletes although they were gone in one of the `later` texts, and stand in the cluster's: whoever saved a text without

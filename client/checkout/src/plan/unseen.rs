@@ -10,9 +10,10 @@
 //!           possible   disproved: the save holds words that only S2 brought
 //! ```
 //! So an ordinary save records nothing: one line of ours that it keeps disproves every start before that line. And what only writers here have
-//! written since an older start isn't unseen, unless the save missed a write of ours: then it comes from an old buffer. A mark proves nothing, as two
+//! written since an older start is left to [`overwritten`](super::overwritten), unless the save missed a write of ours: then it comes from an old buffer. A mark proves nothing, as two
 //! people do tick the same box, or one person does it twice, by a command and in a buffer from before.
 
+use std::cell::LazyCell;
 use std::collections::{BTreeMap, BTreeSet};
 
 use zyflow_machine::id::RecordId;
@@ -30,7 +31,7 @@ const PROOF_WORDS_MIN: usize = 2;
 const TWIN_WORDS_MIN: usize = 3;
 
 /// Records of one save; a save that takes more away gets one record with the whole text.
-const RECORDS_MAX: usize = 256;
+pub(super) const RECORDS_MAX: usize = 256;
 
 /// Conflicts for the words that `ops`, made from `local` as read against `base` (`shown[start]` and lines known beyond it), take out of `cluster` though their
 /// writer may have started from an older text that lacked them.
@@ -42,7 +43,8 @@ pub(super) fn unseen(
     cluster: &[Known<RecordId>],
     ops: &[Op<RecordId>],
 ) -> Vec<Conflict<RecordId>> {
-    if !ops.iter().any(|op| matches!(op, Op::Delete { .. } | Op::SetText { .. })) {
+    let replaced = replaced(cluster, ops);
+    if replaced.is_empty() {
         return Vec::new();
     }
     let guessed = by_id(base);
@@ -61,18 +63,8 @@ pub(super) fn unseen(
         return Vec::new();
     }
     let is_by_others = |id: &RecordId, since: usize| is_stale || changed.get(id).is_some_and(|last| *last > since);
-    let current = by_id(cluster);
     let kept: BTreeSet<&str> = local.blocks.iter().map(|block| block.content.text.as_str()).collect();
-    let taken = ops.iter().filter_map(|op| {
-        let (id, theirs, ours) = match op {
-            Op::Delete { id } => (*id, *current.get(id)?, None),
-            Op::SetText { id, kind, lead, text } => {
-                let theirs = *current.get(id)?;
-                let content = Content { lead: lead.clone(), mark: theirs.content.mark.clone(), text: text.clone() };
-                (*id, theirs, Some(Block { kind: *kind, content }))
-            }
-            Op::Insert { .. } | Op::SetMark { .. } | Op::Move { .. } => return None,
-        };
+    let taken = replaced.into_iter().filter_map(|Replaced { id, theirs, ours }| {
         let text = ours.as_ref().map_or("", |block| &block.content.text);
         let read = guessed.get(&id)?;
         let is_nothing_lost = theirs.kind == BlockKind::Blank
@@ -86,6 +78,30 @@ pub(super) fn unseen(
     });
     let records: Vec<_> = taken.collect();
     if records.len() <= RECORDS_MAX { records } else { vec![whole(cluster)] }
+}
+
+/// A block of the cluster that a save deletes or gives another text.
+pub(super) struct Replaced<'a> {
+    pub(super) id: RecordId,
+    /// What the cluster has.
+    pub(super) theirs: &'a Block,
+    /// What the save makes of it; `None` = it is deleted.
+    pub(super) ours: Option<Block>,
+}
+
+/// The blocks of `cluster` that `ops` delete or give another text.
+pub(super) fn replaced<'a>(cluster: &'a [Known<RecordId>], ops: &[Op<RecordId>]) -> Vec<Replaced<'a>> {
+    let current = LazyCell::new(|| by_id(cluster));
+    let replaced = ops.iter().filter_map(|op| match op {
+        Op::Delete { id } => Some(Replaced { id: *id, theirs: current.get(id)?, ours: None }),
+        Op::SetText { id, kind, lead, text } => {
+            let theirs = *current.get(id)?;
+            let content = Content { lead: lead.clone(), mark: theirs.content.mark.clone(), text: text.clone() };
+            Some(Replaced { id: *id, theirs, ours: Some(Block { kind: *kind, content }) })
+        }
+        Op::Insert { .. } | Op::SetMark { .. } | Op::Move { .. } => None,
+    });
+    replaced.collect()
 }
 
 /// Conflicts for the lines that `ops` insert although they may be there, read against a start that its writer may not have had:
@@ -199,7 +215,7 @@ fn changed_by_others(shown: &[Shown], since: usize) -> BTreeMap<RecordId, usize>
     changed
 }
 
-fn by_id(blocks: &[Known<RecordId>]) -> BTreeMap<RecordId, &Block> {
+pub(super) fn by_id(blocks: &[Known<RecordId>]) -> BTreeMap<RecordId, &Block> {
     blocks.iter().map(|known| (known.id, &known.block)).collect()
 }
 
@@ -219,7 +235,7 @@ pub(super) fn record(id: RecordId, base: Option<&Block>, ours: Option<&Block>, t
     }
 }
 
-fn whole(cluster: &[Known<RecordId>]) -> Conflict<RecordId> {
+pub(super) fn whole(cluster: &[Known<RecordId>]) -> Conflict<RecordId> {
     let theirs = cluster.iter().map(|known| known.block.print()).collect();
     let (class, field) = (ConflictClass::Structure, ConflictField::Existence);
     Conflict { id: None, class, field, base: None, ours: None, theirs: Some(theirs) }

@@ -99,8 +99,13 @@ fn edits_without_a_quorum_merge_in_one_pass_on_return() {
         assert_eq!(scene.text(5), TWO.replace("write", "draft"), "first committed stands");
         assert_eq!(scene.text(6), sketch);
         assert_eq!(scene.text(7), TWO_TICKED.replace("write", "sketch"));
-        let conflicts = scene.nodes[0].ledger().conflicts();
-        assert_eq!(conflicts.len(), 1, "{conflicts:#?}");
+        // The last save of file 0 is its first text with a new line, as from an old buffer: the word that it takes away is kept.
+        let (overwritten, conflicts): (Vec<_>, Vec<_>) = scene.nodes[0]
+            .ledger()
+            .conflicts()
+            .into_iter()
+            .partition(|conflict| conflict.runtime.as_ref().is_some_and(|line| line.contains("sketch")));
+        assert_eq!((overwritten.len(), conflicts.len()), (1, 1), "{overwritten:#?} {conflicts:#?}");
         assert!(conflicts[0].spec.as_ref().is_some_and(|spec| spec.contains("sketch")), "{conflicts:#?}");
         // One command per file, but for the one that knocked with an earlier text; none for the file that needs none.
         let effects = scene.nodes[0].ledger().accepted() - accepted;

@@ -420,7 +420,7 @@ fn conflicts_after(steps: &str) -> usize {
     mine.node.ledger().conflicts().len()
 }
 
-/// What was written here can't be unseen here, whatever a colleague did before.
+/// An undo is no outdated save, whatever a colleague did before.
 #[test]
 fn whoever_takes_back_their_own_lines_and_words_leaves_no_conflict() {
     for steps in [
@@ -438,6 +438,77 @@ fn whoever_takes_back_their_own_lines_and_words_leaves_no_conflict() {
     for steps in ["they +4, me -4", "they +4, they x1, they x2, me -4", "they +4, me x1, me -4"] {
         assert_eq!(conflicts_after(steps), 1, "{steps}");
     }
+}
+
+/// What the conflicts keep after these saves of [`PLAN`] in one checkout. Each stands as it was saved.
+fn kept_after(saves: &[&str]) -> String {
+    let mut desk = Desk::new(PLAN);
+    for save in saves {
+        desk.save(save);
+        assert_eq!(desk.disk, *save);
+    }
+    let conflicts = desk.node.ledger().conflicts();
+    conflicts.into_iter().filter_map(|conflict| conflict.runtime).collect()
+}
+
+/// An editor has had [`PLAN`] open while a coding agent in the same checkout wrote into the file.
+#[test]
+fn what_another_program_in_the_checkout_wrote_is_kept_when_an_old_buffer_is_saved() {
+    let (one, two) = ("- [ ] 1.4 Patch a torn roof\n", "- [ ] Count all poles\n");
+    let (with_one, with_both) = (&format!("{PLAN}{one}"), &format!("{PLAN}{one}{two}"));
+    for edited in [
+        &format!("{PLAN}- [ ] 1.4 Order new ropes\n"),
+        &format!("{PLAN}- [ ] Patch both sleeping bags\n"),
+        &format!("Before May.\n{PLAN}"),
+        &PLAN.replace("[ ] 1.1", "[x] 1.1"),
+        &PLAN.replace("Buy pegs", "Buy steel pegs"),
+        "## 1. Tent\n- [ ] 1.2 Sew the door\n- [ ] 1.3 Wash the floor\n- [ ] 1.1 Buy pegs\n",
+    ] {
+        assert_eq!(kept_after(&[with_one, edited]), one, "{edited}");
+        assert_eq!(kept_after(&[with_one, with_both, edited]), [one, two].concat(), "{edited}");
+        assert_eq!(kept_after(&[with_one, &with_one.replace("[ ] 1.3", "[x] 1.3"), edited]), one, "{edited}");
+        let reworded = &PLAN.replace("the door", "the door by hand");
+        assert_eq!(kept_after(&[reworded, edited]), "- [ ] 1.2 Sew the door by hand\n", "{edited}");
+        for added in ["The poles are in the shed.\n", "- [ ] 屋根を修理する\n"] {
+            assert_eq!(kept_after(&[&format!("{PLAN}{added}"), edited]), added, "{edited}");
+        }
+    }
+    assert_eq!(kept_after(&[with_one, with_both, &with_one.replace("[ ] 1.4", "[x] 1.4")]), two);
+    let alike = |numbers: &[u32]| {
+        numbers.iter().map(|number| format!("- [ ] written by tool-{number}\n")).collect::<Vec<_>>().concat()
+    };
+    let saves = [&alike(&[1, 2, 3])[..], &alike(&[1, 2, 3, 4]), &alike(&[1, 2, 3, 4, 5]), &alike(&[1, 6, 2, 3])];
+    assert_eq!(kept_after(&saves), alike(&[4, 5]));
+    let long = format!("{PLAN}{}", two.repeat(1000));
+    assert_eq!(kept_after(&[&long, &format!("Before May.\n{PLAN}")]), long, "one conflict has all");
+}
+
+#[test]
+fn one_writer_who_works_on_new_lines_leaves_no_conflict() {
+    let check = |ends: &[&str]| {
+        let saves: Vec<String> = ends.iter().map(|end| format!("{PLAN}{end}\n")).collect();
+        assert_eq!(kept_after(&saves.iter().map(String::as_str).collect::<Vec<_>>()), "", "{ends:?}");
+    };
+    for line in ["- [ ] 1.4 Patch a torn roof", "- [ ] Patch a torn roof", "## 2. Camp stove", "Not before May."] {
+        for step in 1..8 {
+            let typed: Vec<&str> = (1..=line.len()).step_by(step).map(|end| &line[..end]).collect();
+            check(&typed);
+            check(&typed.into_iter().rev().collect::<Vec<_>>());
+        }
+    }
+    let new = "- [ ] Patch a torn roof";
+    check(&["- [ ] Pach a tonr roof", new]);
+    check(&["- [ ] Fi", new]);
+    check(&[new, "- [ ] Quickly mend a torn roof"]);
+    check(&[new, "<!--\n- [ ] Patch a torn roof\n-->"]);
+    check(&[new, "- [ ] Patch a torn roof\n- [ ] Count all poles", "- [x] Count all poles"]);
+
+    let added = &format!("{PLAN}{new}\n");
+    let ticked = |text: &str| text.replace("[ ] 1.1", "[x] 1.1");
+    assert_eq!(kept_after(&[added, &PLAN.replace("- [ ] 1.1 Buy pegs\n", "")]), "", "it only deletes");
+    assert_eq!(kept_after(&[&ticked(added), PLAN]), "", "it only undoes");
+    assert_eq!(kept_after(&[added, &ticked(added), &ticked(&format!("Soon.\n{PLAN}"))]), "", "it has the later tick");
+    assert_eq!(kept_after(&[added, "## 1. Kitchen\n- [ ] Order a sink\n"]), "", "it is another plan");
 }
 
 /// A colleague deletes tasks; whoever has the file open meanwhile writes on their lines. Each line comes back as the task that it was,
