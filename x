@@ -185,7 +185,7 @@ cmd_bench() {
     --agents | --join | --rights | --files | --delays | --hangs | --overhead) measure "${1#--}" "${@:2}" ;;
     # With an example, so that the libraries are those of the other measurements and need no second build.
     --console) binaries release "the measurements" -p zyflow-tests --example overhead; in_browser release "$console/tests/bench.js" "${@:2}"; return ;;
-    --batches | --bounds | --overload | --growth) measure limits "$@" ;;
+    --batches | --bounds | --overload | --large | --growth) measure limits "$@" ;;
     --vs) find_etcd; measure versus "${@:2}" ;;
     --distance | --flapping) exec cargo run --release --quiet -p zyflow-raft --example "${1#--}" -- "${@:2}" ;;
   esac
@@ -266,6 +266,7 @@ cmd_help() {
 ./x bench --batches [N]  how fast N edits (1,000,000) are recorded in batches, and the bytes on disk for each
 ./x bench --bounds [S]  each figure beside its bound: the same load without the work that limits it, in turn, S seconds each (3)
 ./x bench --overload [S]  ten times the load that the cluster takes, at the leader and then at a follower, S seconds each (60)
+./x bench --large [N]  the memory of a node that gets N notes of 64 KiB at once (16,384), from callers who wait two minutes
 ./x bench --growth [N]  the figures with N tasks (1,000,000), as ratios to those with a tenth
 ./x bench --reads   queries and lists of now and of the past, as ratios (release build)
 ./x bench --join [N [NODES]]  seconds, memory and disk that joining N tasks costs (1,000,000 on 3 nodes), by the log and by a snapshot

@@ -37,6 +37,7 @@ use crate::network::gate::Gate;
 use crate::network::peers::Peers;
 use crate::network::server::{PeerService, serve};
 use crate::proposer::batch::Sealer;
+use crate::proposer::room::Room;
 use crate::proposer::{PROPOSALS_QUEUED_MAX, Phase, Proposal, Proposer, Reply, Ticket};
 use crate::reader::{Ask, Index, READS_QUEUED_MAX, Reader};
 use crate::shared::{Route, Shared, stopped};
@@ -168,6 +169,7 @@ impl Consensus {
             fatal,
             out_of_service,
             pace: Mutex::default(),
+            room: Room::default(),
             delays: Delays::default(),
             renewing,
             waits_for: Mutex::default(),
@@ -260,9 +262,10 @@ impl Consensus {
         if let Some(reason) = shared.failure() {
             return Err(ProposeError::Fatal(reason));
         }
+        let share = shared.room.take(&command)?;
         let (reply, answered) = oneshot::channel();
         let phase = Arc::new(Phase::default());
-        let ticket = Ticket { since, deadline, phase: Arc::clone(&phase), reply: Reply::Client(reply) };
+        let ticket = Ticket { since, deadline, phase: Arc::clone(&phase), share, reply: Reply::Client(reply) };
         // A full queue isn't waited for where its end won't come in time.
         if self.inner.proposals.capacity() == 0
             && let Some(overloaded) =

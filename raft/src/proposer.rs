@@ -14,7 +14,8 @@
 //! the first outcome), and otherwise reported as lost. A later try that is refused says nothing about the earlier one, so from
 //! then on no answer claims that nothing happened.
 //!
-//! A command whose turn won't come in its caller's time is refused at once, by the [`pace`] at which the queue empties.
+//! A command whose turn won't come in its caller's time is refused at once, by the [`pace`] at which the queue empties. So is a large one for which
+//! there is no [`room`] in memory.
 //!
 //! Permissions are checked before a command comes here (`node`, `rights`).
 
@@ -22,6 +23,7 @@ pub(crate) mod answer;
 pub(crate) mod batch;
 pub(crate) mod forward;
 pub(crate) mod pace;
+pub(crate) mod room;
 mod run;
 
 use std::sync::Arc;
@@ -45,6 +47,8 @@ pub const WRITES_IN_FLIGHT: usize = 2;
 pub const CHANGES_PER_WRITE_MAX: usize = 1024;
 /// The same for one entry. A node has all rows of an entry decoded at once; this many still fit the processor's cache.
 pub const CHANGES_PER_ENTRY_MAX: usize = 256;
+/// Bytes of the commands of one write before it takes no further one: 2 MiB. They are encoded and sealed on the consensus thread, without a pause.
+pub const BYTES_PER_WRITE_MAX: usize = 2 << 20;
 /// Entries in one write.
 pub const ENTRIES_PER_WRITE_MAX: usize = 4;
 /// Bytes of an entry before it is sealed, past which its commands are spread over more entries: 1 MiB.
@@ -69,6 +73,7 @@ pub(crate) struct Ticket {
     pub(crate) since: Instant,
     pub(crate) deadline: Instant,
     pub(crate) phase: Arc<Phase>,
+    pub(crate) share: room::Share,
     pub(crate) reply: Reply,
 }
 
@@ -237,7 +242,8 @@ mod tests {
             assert!(phase.submit());
             phase.lose();
             let now = Instant::now();
-            let ticket = Ticket { since: now, deadline: now, phase, reply: Reply::Client(reply) };
+            let ticket =
+                Ticket { since: now, deadline: now, phase, share: room::Share::default(), reply: Reply::Client(reply) };
             ticket.answer(Answer::Error(refusal));
             let told = answered.await.unwrap().unwrap_err().to_string();
             assert!(!told.contains(&Fate::Nothing.to_string()) && told.contains(&Fate::Unknown.to_string()), "{told}");

@@ -23,6 +23,7 @@ use crate::log::LogWatch;
 use crate::metrics::Counters;
 use crate::network::peers::Peers;
 use crate::proposer::pace::Pace;
+use crate::proposer::room::Room;
 
 /// A node offers itself as leader only with this part more than its reserve free, so that two nodes at the limit don't hand to and fro.
 const ROOM_MARGIN: u64 = 8;
@@ -44,6 +45,8 @@ pub(crate) struct Shared {
     pub(crate) out_of_service: watch::Sender<Option<Arc<str>>>,
     /// How fast the proposer's queue empties.
     pub(crate) pace: Mutex<Pace>,
+    /// The memory that waiting commands take.
+    pub(crate) room: Room,
     /// How long work on this thread has waited.
     pub(crate) delays: Delays,
     /// The log up to here, and the snapshots under older keys, shall go as soon as they can; 0 = none of it.

@@ -1,4 +1,4 @@
-//! `./x bench --batches [EDITS]`, `--bounds [SECONDS]`, `--overload [SECONDS]` and `--growth [TASKS]`: three nodes at their limits.
+//! `./x bench --batches [EDITS]`, `--bounds [SECONDS]`, `--overload [SECONDS]`, `--large [NOTES]` and `--growth [TASKS]`: three nodes at their limits.
 
 #[path = "limits/bounds.rs"]
 mod bounds;
@@ -6,6 +6,8 @@ mod bounds;
 mod compression;
 #[path = "limits/growth.rs"]
 mod growth;
+#[path = "limits/large.rs"]
+mod large;
 #[path = "limits/overload.rs"]
 mod overload;
 
@@ -36,8 +38,9 @@ async fn main() -> anyhow::Result<()> {
         ("--batches", _) => batches(size.unwrap_or(1_000_000).next_multiple_of(BATCH)).await,
         ("--bounds", _) => bounds::run(u64::try_from(size.unwrap_or(3))?).await,
         ("--overload", _) => overload::run(u32::try_from(size.unwrap_or(60))?).await,
+        ("--large", _) => large::run(size.unwrap_or(16_384)).await,
         ("--growth", _) => growth::run(size.unwrap_or(1_000_000).next_multiple_of(100_000)).await,
-        _ => bail!("write --batches, --bounds, --overload or --growth"),
+        _ => bail!("write --batches, --bounds, --overload, --large or --growth"),
     }
 }
 

@@ -17,7 +17,7 @@ use zyflow_machine::command::{Author, Body, Command};
 
 use crate::Harness;
 
-/// How long a caller waits for a command.
+/// How long a caller usually waits for a command.
 const PATIENCE: Duration = Duration::from_secs(2);
 
 /// Connections with a stream each: enough that their windows don't hold the load back.
@@ -32,6 +32,8 @@ pub struct Flood {
     pub begun: Instant,
     /// How many commands were sent.
     pub sent: usize,
+    /// How long a caller waits for each of the next commands.
+    pub patience: Duration,
     callers: Vec<mpsc::UnboundedSender<ProposeRequest>>,
     listeners: Vec<JoinHandle<anyhow::Result<Vec<Answer>>>>,
 }
@@ -43,7 +45,8 @@ impl Flood {
     /// Its profile can't be used.
     pub fn of(harness: &Harness, node: u64) -> anyhow::Result<Self> {
         let profile = Profile::load(&harness.cluster.layout().profile_of(node))?;
-        let mut flood = Self { begun: Instant::now(), sent: 0, callers: Vec::new(), listeners: Vec::new() };
+        let mut flood =
+            Self { begun: Instant::now(), sent: 0, patience: PATIENCE, callers: Vec::new(), listeners: Vec::new() };
         for _ in 0..CALLERS {
             let (caller, requests) = mpsc::unbounded_channel();
             flood.listeners.push(tokio::spawn(call(connect(&profile)?, requests, flood.begun)));
@@ -59,7 +62,8 @@ impl Flood {
     pub fn send(&mut self, body: Body, due: Duration) -> anyhow::Result<()> {
         let command = Command { request: None, author: Author::default(), body };
         // The number of a call is the time at which it was due.
-        let call = Call { call: u64::try_from(due.as_micros())?, deadline: Some(PATIENCE), command, is_last: false };
+        let call =
+            Call { call: u64::try_from(due.as_micros())?, deadline: Some(self.patience), command, is_last: false };
         self.callers[self.sent % CALLERS].send(call.into())?;
         self.sent += 1;
         Ok(())

@@ -31,6 +31,7 @@ use crate::keys::{asked_of, reply_of};
 use crate::net::{Closing, Inbound};
 use crate::proposer::answer;
 use crate::proposer::forward::FORWARDED_MAX;
+use crate::proposer::room::Share;
 use crate::proposer::{Answer, Phase, Proposal, Reply, Ticket};
 use crate::reader::{self, Ask, Index};
 use crate::shared::{Shared, stopped};
@@ -345,13 +346,14 @@ impl Intake {
                 let reply = Reply::Peer { number: forwarded.ticket, answers: self.answers.clone(), _permit: permit };
                 let since = Instant::now();
                 let phase = Arc::new(Phase::default());
-                let ticket = Ticket { since, deadline: since + remaining, phase, reply };
-                match one_command(&forwarded.command) {
-                    Ok(command) => {
-                        let proposal = Proposal { command, ticket };
+                let ticket = |share| Ticket { since, deadline: since + remaining, phase, share, reply };
+                let command = one_command(&forwarded.command).map_err(|reason| ProposeError::Malformed { reason });
+                match command.and_then(|command| Ok((self.service.shared.room.take(&command)?, command))) {
+                    Ok((share, command)) => {
+                        let proposal = Proposal { command, ticket: ticket(share) };
                         self.service.proposals.send(proposal).await.map_err(stopping)?;
                     }
-                    Err(reason) => ticket.answer(Answer::Error(ProposeError::Malformed { reason })),
+                    Err(refusal) => ticket(Share::default()).answer(Answer::Error(refusal)),
                 }
             }
         }

@@ -14,7 +14,6 @@ use openraft::raft::WriteResult;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tracing::{debug, error};
-use zyflow_machine::command::Body;
 use zyflow_machine::format;
 use zyflow_machine::id::ClusterTime;
 use zyflow_storage::types::TypeConfig;
@@ -22,8 +21,8 @@ use zyflow_storage::types::TypeConfig;
 use super::batch::{SealedBatch, Sealer};
 use super::forward::{ForwardLink, fate_of, retry_or_lose};
 use super::{
-    Answer, CHANGES_PER_ENTRY_MAX, CHANGES_PER_WRITE_MAX, ENTRIES_PER_WRITE_MAX, PROPOSALS_WAITING_MAX, Proposal,
-    RETRY_PAUSE,
+    Answer, BYTES_PER_WRITE_MAX, CHANGES_PER_ENTRY_MAX, CHANGES_PER_WRITE_MAX, ENTRIES_PER_WRITE_MAX,
+    PROPOSALS_WAITING_MAX, Proposal, RETRY_PAUSE,
 };
 use crate::error::{Fate, ProposeError};
 use crate::handover::HANDOVER_DEADLINE;
@@ -321,37 +320,30 @@ impl Proposer {
     fn seal_some(&mut self) -> Vec<SealedBatch> {
         let now = Instant::now();
         let stamped = ClusterTime(self.shared.peers.now_ms());
-        let (mut batches, mut changes) = (Vec::new(), 0);
-        while batches.len() < ENTRIES_PER_WRITE_MAX && changes < CHANGES_PER_WRITE_MAX && !self.waiting.is_empty() {
+        let (mut batches, mut changes, mut bytes) = (Vec::new(), 0, 0);
+        while batches.len() < ENTRIES_PER_WRITE_MAX
+            && changes < CHANGES_PER_WRITE_MAX
+            && bytes < BYTES_PER_WRITE_MAX
+            && !self.waiting.is_empty()
+        {
             let mut proposals = Vec::with_capacity(self.waiting.len().min(CHANGES_PER_ENTRY_MAX));
             let full_at = CHANGES_PER_WRITE_MAX.min(changes + CHANGES_PER_ENTRY_MAX);
             while changes < full_at
+                && bytes < BYTES_PER_WRITE_MAX
                 && let Some(proposal) = self.waiting.pop_front()
             {
                 let patience = proposal.ticket.deadline.saturating_duration_since(now);
                 if let Some(overloaded) = self.shared.pace().refusal_of_late(patience, now) {
                     proposal.ticket.answer(Answer::Error(overloaded));
                 } else if !proposal.ticket.is_abandoned() && proposal.ticket.phase.submit() {
-                    // Also an empty command takes room.
-                    changes += changes_in(&proposal.command.body).max(1);
+                    changes += proposal.ticket.share.changes;
+                    bytes += proposal.ticket.share.bytes;
                     proposals.push(proposal);
                 }
             }
             batches.extend(self.sealer.seal(proposals, stamped));
         }
         batches
-    }
-}
-
-/// How many records a command changes, as far as it shows that itself.
-#[expect(clippy::wildcard_enum_match_arm, reason = "an estimate")]
-fn changes_in(body: &Body) -> usize {
-    match body {
-        Body::Checked { body, .. } | Body::Expecting { body, .. } => changes_in(body),
-        Body::Group { bodies } => bodies.iter().map(changes_in).sum(),
-        Body::CreateChange { blocks, ops, .. } => 1 + blocks.len() + ops.len(),
-        Body::Edit { ops, .. } => ops.len(),
-        _ => 1,
     }
 }
 

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use futures::StreamExt;
+use futures::stream::FuturesUnordered;
 use tokio::time::Instant;
 use zyflow_raft::{Clock, ConsensusConfig, NodeId, NodeInfo, ProposeError, SystemClock};
 
@@ -271,4 +273,43 @@ async fn the_leader_and_the_follower_that_fills_its_queue_refuse_before_they_see
         proposing.await.unwrap().unwrap();
     }
     until("room on both", || leads.check_room(hasty).and(follower.check_room(hasty)).ok()).await;
+}
+
+/// The leader's writes stand still, because it reaches only one of four followers. However patient the callers are, it holds only so many bytes.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn large_commands_are_refused_while_too_many_bytes_wait() {
+    let ids = [1, 2, 3, 4, 5];
+    let cluster = Cluster::of(&ids, |config| {
+        steady(config);
+        config.writes_in_flight = 1;
+    })
+    .await;
+    let members = ids.map(|id| (id, NodeInfo::at(cluster.node(id).address.clone())));
+    cluster.node(1).consensus().initialize(members.into()).await.unwrap();
+    let leader = cluster.leader().await;
+    cluster.settle().await;
+    let others: Vec<NodeId> = ids.into_iter().filter(|id| *id != leader).collect();
+    let (follower, cut_off) = (cluster.node(others[0]).consensus(), &others[1..]);
+    let leads = cluster.node(leader).consensus();
+    let large = project(&"n".repeat(1 << 20));
+
+    cluster.fabric.isolate(leader, cut_off);
+    let (sealed, deadline) = (leads.counts().commands_sealed, soon() + PATIENCE);
+    let mut proposed: FuturesUnordered<_> = (0..70).map(|_| leads.propose(large.clone(), deadline)).collect();
+    let refusal = Err(ProposeError::Overloaded { backlog: 64, limit: 64 });
+    for _ in 64..70 {
+        assert_eq!(proposed.next().await.unwrap(), refusal);
+    }
+    assert_eq!(follower.propose(large.clone(), deadline).await, refusal, "what is forwarded counts too");
+    let written = until("a write", || Some(leads.counts().commands_sealed - sealed).filter(|count| *count > 0)).await;
+    assert!(written <= 2, "one write has {written} MiB");
+    let mut small = Box::pin(leads.propose(project("small"), deadline));
+    assert!(futures::poll!(&mut small).is_pending(), "a small command has its turn");
+
+    cluster.fabric.heal(leader, cut_off);
+    small.await.unwrap();
+    while let Some(answer) = proposed.next().await {
+        answer.unwrap();
+    }
+    follower.propose(large.clone(), soon()).await.expect("there is room again");
 }

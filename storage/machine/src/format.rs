@@ -14,7 +14,7 @@
 //!   | 256: u16, big endian | level | postcard |
 //! ```
 
-use crate::command::Batch;
+use crate::command::{Batch, Command};
 use crate::event::{Fact, Provenance};
 use crate::level::Level;
 use crate::outcome::Outcome;
@@ -96,6 +96,16 @@ pub fn encode_batch(batch: &Batch) -> Vec<u8> {
         Level::FIRST => encode(BATCH_FORMAT, batch),
         level => encode(LEVEL_FORMAT, &(level, batch)),
     }
+}
+
+/// How many bytes a command adds to those of [`encode_batch`]. Nothing is copied to count them.
+///
+/// # Panics
+/// Never: the length of everything in a command is known.
+#[must_use]
+pub fn encoded_len(command: &Command) -> usize {
+    postcard::serialize_with_flavor(command, postcard::ser_flavors::Size::default())
+        .expect("invariant: every length is known")
 }
 
 /// The batch in `bytes`.
