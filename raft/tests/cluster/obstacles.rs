@@ -231,17 +231,7 @@ async fn what_can_not_be_served_in_time_is_refused_and_does_not_time_out() {
 /// The leader's writes stand still, because it reaches only one of four followers. All that waits is of that follower.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_leader_and_the_follower_that_fills_its_queue_refuse_before_they_see_a_command() {
-    let ids = [1, 2, 3, 4, 5];
-    let cluster = Cluster::of(&ids, |config| {
-        steady(config);
-        config.writes_in_flight = 1;
-    })
-    .await;
-    let members = ids.map(|id| (id, NodeInfo::at(cluster.node(id).address.clone())));
-    cluster.node(1).consensus().initialize(members.into()).await.unwrap();
-    let leader = cluster.leader().await;
-    cluster.settle().await;
-    let others: Vec<NodeId> = ids.into_iter().filter(|id| *id != leader).collect();
+    let (cluster, leader, others) = five_with_one_write_at_a_time().await;
     let (follower, cut_off) = (cluster.node(others[0]).consensus(), &others[1..]);
     let leads = cluster.node(leader).consensus();
     let propose = |name: String| {
@@ -278,17 +268,7 @@ async fn the_leader_and_the_follower_that_fills_its_queue_refuse_before_they_see
 /// The leader's writes stand still, because it reaches only one of four followers. However patient the callers are, it holds only so many bytes.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_commands_are_refused_while_too_many_bytes_wait() {
-    let ids = [1, 2, 3, 4, 5];
-    let cluster = Cluster::of(&ids, |config| {
-        steady(config);
-        config.writes_in_flight = 1;
-    })
-    .await;
-    let members = ids.map(|id| (id, NodeInfo::at(cluster.node(id).address.clone())));
-    cluster.node(1).consensus().initialize(members.into()).await.unwrap();
-    let leader = cluster.leader().await;
-    cluster.settle().await;
-    let others: Vec<NodeId> = ids.into_iter().filter(|id| *id != leader).collect();
+    let (cluster, leader, others) = five_with_one_write_at_a_time().await;
     let (follower, cut_off) = (cluster.node(others[0]).consensus(), &others[1..]);
     let leads = cluster.node(leader).consensus();
     let large = project(&"n".repeat(1 << 20));
@@ -312,4 +292,20 @@ async fn large_commands_are_refused_while_too_many_bytes_wait() {
         answer.unwrap();
     }
     follower.propose(large.clone(), soon()).await.expect("there is room again");
+}
+
+/// A cluster of five nodes, its leader and the followers.
+async fn five_with_one_write_at_a_time() -> (Cluster, NodeId, Vec<NodeId>) {
+    let ids = [1, 2, 3, 4, 5];
+    let cluster = Cluster::of(&ids, |config| {
+        steady(config);
+        config.writes_in_flight = 1;
+    })
+    .await;
+    let members = ids.map(|id| (id, NodeInfo::at(cluster.node(id).address.clone())));
+    cluster.node(1).consensus().initialize(members.into()).await.unwrap();
+    let leader = cluster.leader().await;
+    cluster.settle().await;
+    let others: Vec<NodeId> = ids.into_iter().filter(|id| *id != leader).collect();
+    (cluster, leader, others)
 }
