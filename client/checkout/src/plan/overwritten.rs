@@ -24,7 +24,7 @@ use super::unseen::{RECORDS_MAX, Replaced, by_id, record, replaced, whole};
 /// A line of fewer letters was only begun.
 const LETTERS_MIN: usize = 4;
 
-/// The share of pairs of letters that a line still has when its typing errors are corrected. Two tasks that begin with the same verb have less.
+/// The share of pairs of letters that a line still has when its typing errors are corrected. Two short tasks that begin with the same long word can reach it too.
 const CORRECTED_MIN: f64 = 0.6;
 
 /// Conflicts for the words that `ops`, made from `local` as read against the newest of `shown`, take out of `cluster` though `local` may be an older
