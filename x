@@ -89,24 +89,31 @@ deny() {
   PATH="$root/bin:$PATH" cargo deny --log-level warn check bans licenses sources
 }
 
-# binaries PROFILE NEXT [ARGS]: builds both programs, and what cargo's ARGS name; NEXT says what the command does after that.
-binaries() {
-  local folder="$CARGO_TARGET_DIR/${1/#dev/debug}"
-  if [ ! -d "$folder/deps" ]; then
+# before_build FOLDER NEXT: warns of a first build into that folder of the target; NEXT says what the command does after it.
+before_build() {
+  if [ ! -d "$CARGO_TARGET_DIR/$1/deps" ]; then
     say "first build: RocksDB, SQLite and 400 Rust libraries, about 14 minutes on two cores; later builds take seconds"
     say "then: $2"
   fi
   bundle
-  if [ "$1" = release ] && [ "$pgo" = yes ]; then
-    [ $# -le 2 ] || cargo build --release -p zyflow-node -p zyflow-client "${@:3}"
-    deploy/pgo.sh "$folder"
+}
+# dev_binaries NEXT [ARGS]: builds both programs, and what cargo's ARGS name.
+dev_binaries() {
+  before_build debug "$1"
+  cargo build -p zyflow-node -p zyflow-client --bins "${@:2}"
+}
+# release_binaries NEXT [EXAMPLE]: builds both programs optimised, and an example of tests/.
+release_binaries() {
+  before_build release "$1"
+  if [ "$pgo" = yes ]; then
+    deploy/pgo.sh "$CARGO_TARGET_DIR/release" "${@:2}"
   else
-    cargo build --profile "$1" -p zyflow-node -p zyflow-client --bins "${@:3}"
+    cargo build --release -p zyflow-node -p zyflow-client --bins ${2:+-p zyflow-tests --example "$2"}
   fi
 }
 # measure NAME ARGS: runs an example of tests/, built at once with the programs that it measures.
 measure() {
-  binaries release "the measurements" -p zyflow-tests --example "$1"
+  release_binaries "the measurements" "$1"
   exec "$CARGO_TARGET_DIR/release/examples/$1" "${@:2}"
 }
 
@@ -121,10 +128,10 @@ find_etcd() {
 }
 
 cmd_setup() { say "ready: C++ compilers, libclang, ccache and mold are there"; }
-cmd_demo() { binaries dev "three nodes and five checkouts start, and you see what to try"; exec "$CARGO_TARGET_DIR/debug/zyflow" demo "$@"; }
+cmd_demo() { dev_binaries "three nodes and five checkouts start, and you see what to try"; exec "$CARGO_TARGET_DIR/debug/zyflow" demo "$@"; }
 cmd_install() {
   local folder="${1:-$HOME/.local/bin}" program
-  binaries release "zyflow and zyflowd are copied to $folder"
+  release_binaries "zyflow and zyflowd are copied to $folder"
   mkdir -p "$folder"
   # A running program can't be written over: `install` puts a new file in its place.
   for program in zyflow zyflowd; do install -m 755 "$CARGO_TARGET_DIR/release/$program" "$folder/$program"; done
@@ -139,7 +146,7 @@ cmd_package() {
   needs=("umoci:umoci" "dpkg-deb:dpkg" "npm:npm"); setup
   local out="${1:-$CARGO_TARGET_DIR/package}" version pages="$CARGO_TARGET_DIR/pages"
   version="$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Cargo.toml)"
-  binaries release "they are packed" -p zyflow-tests --example pages
+  release_binaries "they are packed" pages
   # Apart: beside an example, cargo would give zyflowd the failpoints that jepsen's tests ask for.
   cargo build --release -p zyflow-jepsen --bins
   "$CARGO_TARGET_DIR/release/examples/pages" "$pages"
@@ -179,17 +186,17 @@ cmd_test() {
   say "tests"; cargo test --workspace --no-fail-fast "$@"
   [ $# -gt 0 ] || console_tests
 }
-cmd_console() { binaries dev "the console is tested"; console_tests; }
+cmd_console() { dev_binaries "the console is tested"; console_tests; }
 cmd_bench() {
   case "${1:-}" in
     --agents | --join | --rights | --files | --delays | --hangs | --overhead) measure "${1#--}" "${@:2}" ;;
     # With an example, so that the libraries are those of the other measurements and need no second build.
-    --console) binaries release "the measurements" -p zyflow-tests --example overhead; in_browser release "$console/tests/bench.js" "${@:2}"; return ;;
+    --console) release_binaries "the measurements" overhead; in_browser release "$console/tests/bench.js" "${@:2}"; return ;;
     --batches | --bounds | --overload | --large | --growth) measure limits "$@" ;;
     --vs) find_etcd; measure versus "${@:2}" ;;
     --distance | --flapping) exec cargo run --release --quiet -p zyflow-raft --example "${1#--}" -- "${@:2}" ;;
   esac
-  binaries release "the measurements"
+  release_binaries "the measurements"
   exec deploy/bench.sh "$CARGO_TARGET_DIR/release" "$@"
 }
 # Writers that compare before they set, N races; a lost update ends it with 1.
@@ -199,7 +206,7 @@ cmd_trust() { measure trust "$@"; }
 cmd_editors() { cargo build --workspace --bins --example editors; exec "$CARGO_TARGET_DIR/debug/examples/editors" "$@"; }
 # [watch] [SECONDS] [SEED], or the arguments of jepsen.
 cmd_chaos() {
-  binaries dev "the faults begin" -p zyflow-jepsen
+  dev_binaries "the faults begin" -p zyflow-jepsen
   case "${1:-30}" in
     watch) set -- test --fault kill --workload watch --rate 2000 --seconds "${2:-30}" --seed "${3:-1}" ;;
     [0-9]*) set -- test --fault kill --seconds "${1:-30}" --seed "${2:-1}" ;;
@@ -210,7 +217,7 @@ cmd_chaos() {
 cmd_selftest() {
   cargo build -p zyflow-node --features planted
   install -D "$CARGO_TARGET_DIR/debug/zyflowd" "$CARGO_TARGET_DIR/planted/zyflowd"
-  binaries dev "bugs are planted" -p zyflow-jepsen
+  dev_binaries "bugs are planted" -p zyflow-jepsen
   exec "$CARGO_TARGET_DIR/debug/jepsen" self-test --planted "$CARGO_TARGET_DIR/planted/zyflowd" "$@"
 }
 # Random schedules of the rules of checkouts: how many, from which seed on. A twentieth as many are days of three people at work.

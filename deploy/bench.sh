@@ -3,7 +3,7 @@
 # Starts its own cluster in a temporary folder, runs `zyflow bench` at 1, 64 and 256 clients, prints one JSON object per run. Then
 # `zyflow bench --sync`, in a cluster of its own: from a save in one of 20 checkouts of 50 files to the bytes on disk in the 19 others.
 # With --reads instead: queries and lists, of now and of the past, then where caches of answers help, also in clusters of their own.
-# With --train instead: short writes, reads and saves, from which pgo.sh takes its profile.
+# With --train instead: short writes, reads, batches of ticks and saves, from which pgo.sh takes its profile.
 set -euo pipefail
 bin="${1:?usage: bench.sh FOLDER-OF-BINARIES [--reads | --train] [SECONDS] [SIZE]}"
 if [ "${2:-}" = --reads ]; then
@@ -16,8 +16,10 @@ if [ "${2:-}" = --reads ]; then
   exit
 fi
 loads=("")
+batches=0
 if [ "${2:-}" = --train ]; then
   loads=("" "--batch 8" "--read linearizable" "--read local")
+  batches=20
   shift
 fi
 seconds="${2:-10}"
@@ -44,6 +46,9 @@ for load in "${loads[@]}"; do
     "$bin/zyflow" --profile "$dir/dev/client.toml" -o json bench --clients "$clients" --seconds "$seconds" --size "$size" "${flags[@]}"
   done
 done
+# `zyflow bench` sets only notes, and a compiler that never saw a tick takes that code for cold.
+tick="UPDATE tasks SET status = iif(status = 'done', 'todo', 'done') WHERE title LIKE '%Task of the benchmark'"
+for _ in $(seq "$batches"); do "$bin/zyflow" --profile "$dir/dev/client.toml" sql "$tick"; done
 stop
 
 "$bin/zyflow" -o json bench --sync --seconds "$seconds"
