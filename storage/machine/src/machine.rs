@@ -14,6 +14,7 @@
 use crate::command::{Batch, Body, Command};
 use crate::decide::{Cause, Halt, ROLLBACK_NOT_FIRST, decide};
 use crate::digest::Digest;
+use crate::encoded::EncodedRecords;
 use crate::event::{Provenance, RowChange};
 use crate::format::{self, FormatError, HEADER_FORMAT, LEVEL_FORMAT};
 use crate::id::{ClusterTime, REVISION_MAX, RecordId, Revision, SessionId};
@@ -22,7 +23,7 @@ use crate::limits::{self, check};
 use crate::outcome::{Outcome, Reject};
 use crate::planted::{Bug, is_planted};
 use crate::record::Kind;
-use crate::scratch::{Made, OUT_OF_ORDINALS, Scratch};
+use crate::scratch::{OUT_OF_ORDINALS, Scratch};
 use crate::session::{Seen, Sessions};
 use crate::view::View;
 use serde::{Deserialize, Serialize};
@@ -49,6 +50,8 @@ pub struct Effects {
     pub outcomes: Vec<Outcome>,
     /// The versions that were made, in version order, each with who and when.
     pub rows: Vec<(RowChange, Arc<Provenance>)>,
+    /// The record of each of them, encoded.
+    pub records: EncodedRecords,
 }
 
 /// The machine without its sessions, as it is stored.
@@ -145,21 +148,20 @@ impl Machine {
         self.is_torn = true;
         self.sessions.sweep(revision);
         self.time = self.time.max(batch.stamped);
-        let mut scratch = Scratch::new(view, revision);
+        let mut scratch = Scratch::new(view, revision, batch.commands.len());
         let mut outcomes = Vec::with_capacity(batch.commands.len());
-        let mut rows = Vec::with_capacity(batch.commands.len());
         for (index, command) in batch.commands.iter().enumerate() {
             let outcome = match check("commands of one entry", index + 1, limits::COMMANDS_PER_BATCH_MAX) {
-                Ok(()) => self.step(&mut scratch, command, &mut rows)?,
+                Ok(()) => self.step(&mut scratch, command)?,
                 Err(reject) => Outcome::Rejected(reject),
             };
             outcomes.push(outcome);
         }
-        drop(scratch);
+        let (rows, records) = scratch.finish();
         self.sessions.settle();
         self.revision = revision;
         self.is_torn = false;
-        Ok(Effects { outcomes, rows: rows.into_iter().map(|(made, by)| (made.into_row(), by)).collect() })
+        Ok(Effects { outcomes, rows, records })
     }
 
     fn check_order(&self, revision: Revision) {
@@ -168,12 +170,7 @@ impl Machine {
         assert!(revision.0 <= REVISION_MAX, "revision {revision} is past the last one that an event id can hold");
     }
 
-    fn step<V: View>(
-        &mut self,
-        scratch: &mut Scratch<'_, V>,
-        command: &Command,
-        rows: &mut Vec<(Made, Arc<Provenance>)>,
-    ) -> Result<Outcome, V::Error> {
+    fn step<V: View>(&mut self, scratch: &mut Scratch<'_, V>, command: &Command) -> Result<Outcome, V::Error> {
         let revision = scratch.revision();
         if let Some(request) = command.request
             && !is_planted(Bug::RetryDoneTwice)
@@ -203,15 +200,10 @@ impl Machine {
                 self.forgotten = revision;
             }
             let provenance = Provenance { author: command.author.clone(), time: self.time, request: command.request };
-            let provenance = Arc::new(provenance);
-            let (digest, made) = scratch.commit(self.rows);
-            self.rows = digest;
-            for row in made {
-                if row.stored.kind == Kind::Principal {
-                    self.rights = revision;
-                }
-                rows.push((row, Arc::clone(&provenance)));
+            if scratch.has_changed(Kind::Principal) {
+                self.rights = revision;
             }
+            self.rows = self.rows.add(scratch.commit(provenance));
         } else {
             scratch.undo();
         }

@@ -7,19 +7,20 @@
 //!   view           the state at the revision before
 //! ```
 //!
-//! Invariants: `places`, once it is asked for, holds exactly the address of every record in `latest`; a refused command leaves no row and no ordinal.
+//! Invariants: `places`, once it is asked for, holds exactly the address of every record in `latest`; a refused command leaves no row and no ordinal;
+//! `records` has one for each of `rows`.
 
 use crate::decide::{Decided, Halt};
 use crate::digest::Digest;
-use crate::event::{Event, Fact, RowChange};
+use crate::encoded::EncodedRecords;
+use crate::event::{Event, Fact, Provenance, RowChange};
 use crate::evolve::evolve;
-use crate::format;
 use crate::id::{EventId, ORDINALS_MAX, RecordId, Revision};
 use crate::order_key::fold;
 use crate::outcome::Reject;
 use crate::record::Kind;
 use crate::view::{Changed, Stored, View};
-use std::cell::OnceCell;
+use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::Arc;
@@ -33,20 +34,13 @@ fn address(id: RecordId, stored: &Stored) -> Address {
 }
 
 /// A row whose record is still shared with the [`Scratch`] that made it.
-pub(crate) struct Made {
+struct Made {
     id: RecordId,
-    pub(crate) stored: Arc<Stored>,
+    stored: Arc<Stored>,
     previous: Option<EventId>,
     fact: Fact,
-}
-
-impl Made {
-    /// Copies nothing once the scratch is gone.
-    pub(crate) fn into_row(self) -> RowChange {
-        let Self { id, stored, previous, fact } = self;
-        let Stored { version, kind, parent, order, record } = Arc::unwrap_or_clone(stored);
-        RowChange { version, id, kind, parent, order, record, previous, fact }
-    }
+    /// The record when the command began, until that ends.
+    before: Option<Arc<Stored>>,
 }
 
 /// A view that can be written to, one command at a time.
@@ -55,26 +49,37 @@ pub(crate) struct Scratch<'v, V: View> {
     revision: Revision,
     ordinal: u32,
     ordinal_at_start: u32,
+    /// In version order.
     rows: Vec<Made>,
+    records: EncodedRecords,
+    /// One for each row of the commands before this one.
+    provenances: Vec<Arc<Provenance>>,
+    /// What this command adds to the digest.
+    added: Digest,
     latest: BTreeMap<RecordId, Arc<Stored>>,
     places: OnceCell<BTreeSet<Address>>,
-    before: BTreeMap<RecordId, Option<Arc<Stored>>>,
-    /// Reused for each record that is hashed.
-    encoded: Vec<u8>,
+    /// The projects and changes that were read from the view: each new status asks for both.
+    parents: RefCell<BTreeMap<RecordId, Arc<Stored>>>,
+    /// The other record that was read from the view last, which usually is replaced next: its version and its summand.
+    read: Cell<Option<(EventId, Digest)>>,
 }
 
 impl<'v, V: View> Scratch<'v, V> {
-    pub(crate) fn new(view: &'v V, revision: Revision) -> Self {
+    /// With room for so many rows.
+    pub(crate) fn new(view: &'v V, revision: Revision, rows: usize) -> Self {
         Self {
             view,
             revision,
             ordinal: 0,
             ordinal_at_start: 0,
-            rows: Vec::new(),
+            rows: Vec::with_capacity(rows),
+            records: EncodedRecords::default(),
+            provenances: Vec::with_capacity(rows),
+            added: Digest::ZERO,
             latest: BTreeMap::new(),
             places: OnceCell::new(),
-            before: BTreeMap::new(),
-            encoded: Vec::new(),
+            parents: RefCell::default(),
+            read: Cell::new(None),
         }
     }
 
@@ -83,40 +88,40 @@ impl<'v, V: View> Scratch<'v, V> {
         self.revision
     }
 
-    /// Keeps what the command did and begins the next one; returns its rows and the digest of all rows, which was `digest` before.
-    pub(crate) fn commit(&mut self, digest: Digest) -> (Digest, impl Iterator<Item = Made>) {
-        let digest = self.digest_after(digest);
-        self.ordinal_at_start = self.ordinal;
-        self.before.clear();
-        (digest, self.rows.drain(..))
+    /// Whether the command has changed a record of this kind.
+    pub(crate) fn has_changed(&self, kind: Kind) -> bool {
+        self.rows[self.provenances.len()..].iter().any(|made| made.stored.kind == kind)
     }
 
-    /// Each record that the command touched counts as it is now and not as it was, however often it was touched.
-    fn digest_after(&mut self, mut digest: Digest) -> Digest {
-        let mut of = |id, stored: &Stored| {
-            let Some(record) = &stored.record else { return Digest::ZERO };
-            self.encoded.clear();
-            format::append_record(&mut self.encoded, Some(record));
-            Digest::of_encoded_row(id, &self.encoded)
-        };
-        for (&id, before) in &self.before {
-            if let Some(before) = before {
-                digest = digest.remove(of(id, before));
-            }
-            if let Some(latest) = self.latest.get(&id) {
-                digest = digest.add(of(id, latest));
-            }
+    /// Keeps what the command did and begins the next one; returns what it adds to the digest.
+    pub(crate) fn commit(&mut self, provenance: Provenance) -> Digest {
+        for made in &mut self.rows[self.provenances.len()..] {
+            made.before = None;
         }
-        digest
+        self.provenances.resize(self.rows.len(), Arc::new(provenance));
+        self.ordinal_at_start = self.ordinal;
+        std::mem::take(&mut self.added)
     }
 
     /// Undoes the command.
     pub(crate) fn undo(&mut self) {
-        for (id, before) in std::mem::take(&mut self.before) {
-            self.set(id, before);
+        for made in self.rows.split_off(self.provenances.len()) {
+            self.set(made.id, made.before);
         }
-        self.rows.clear();
+        self.records.truncate(self.rows.len());
+        self.added = Digest::ZERO;
         self.ordinal = self.ordinal_at_start;
+    }
+
+    /// The rows of all commands, and their records as bytes.
+    pub(crate) fn finish(self) -> (Vec<(RowChange, Arc<Provenance>)>, EncodedRecords) {
+        // First, so that no record is shared any more and none has to be copied.
+        drop(self.latest);
+        let rows = self.rows.into_iter().map(|Made { id, stored, previous, fact, before: _ }| {
+            let Stored { version, kind, parent, order, record } = Arc::unwrap_or_clone(stored);
+            RowChange { version, id, kind, parent, order, record, previous, fact }
+        });
+        (rows.zip(self.provenances).collect(), self.records)
     }
 
     /// The next position of this entry.
@@ -149,10 +154,32 @@ impl<'v, V: View> Scratch<'v, V> {
         let RowChange { version, id, kind, parent, order, record, previous, fact } =
             evolve(event, current.map(Arc::as_ref))
                 .expect("invariant: decide makes only facts that fit the record it read");
-        self.before.entry(id).or_insert_with(|| current.cloned());
+        let replaced = current.map_or(Digest::ZERO, |current| self.summand(id, current));
+        self.added = self.added.add(self.records.push(id, record.as_ref())).remove(replaced);
+        let before = current.and_then(|current| self.before(current));
         let stored = Arc::new(Stored { version, kind, parent, order, record });
         self.set(id, Some(Arc::clone(&stored)));
-        self.rows.push(Made { id, stored, previous, fact });
+        self.rows.push(Made { id, stored, previous, fact, before });
+    }
+
+    /// What a version adds to the digest.
+    fn summand(&self, id: RecordId, stored: &Stored) -> Digest {
+        let hashed = || stored.record.as_ref().map_or(Digest::ZERO, |record| Digest::of_row(id, record));
+        let kept = match (self.row_of(stored.version), self.read.get()) {
+            (Some(at), _) => self.records.summand(at),
+            (None, Some((version, summand))) if version == stored.version => summand,
+            (None, _) => return hashed(),
+        };
+        debug_assert_eq!(kept, hashed(), "a node that hashes {id} again would get another digest");
+        kept
+    }
+
+    /// The number of the row with this version, where this entry has made it.
+    fn row_of(&self, version: EventId) -> Option<usize> {
+        if version.revision() != self.revision {
+            return None;
+        }
+        self.rows.binary_search_by_key(&version, |made| made.stored.version).ok()
     }
 
     fn set(&mut self, id: RecordId, stored: Option<Arc<Stored>>) {
@@ -174,16 +201,26 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     /// The newest version of a record as it was when the command began.
-    pub(crate) fn before(&self, id: RecordId, current: &Arc<Stored>) -> Option<Arc<Stored>> {
-        self.before.get(&id).map_or_else(|| Some(Arc::clone(current)), Clone::clone)
+    pub(crate) fn before(&self, current: &Arc<Stored>) -> Option<Arc<Stored>> {
+        match self.row_of(current.version).filter(|at| *at >= self.provenances.len()) {
+            Some(at) => self.rows[at].before.clone(),
+            None => Some(Arc::clone(current)),
+        }
     }
 
     /// See [`View::get`].
     pub(crate) fn get(&self, id: RecordId) -> Decided<Option<Arc<Stored>>, V> {
-        match self.latest.get(&id) {
-            Some(stored) => Ok(Some(Arc::clone(stored))),
-            None => self.view.get(id).map_err(Halt::View),
+        let mut parents = self.parents.borrow_mut();
+        if let Some(stored) = self.latest.get(&id).or_else(|| parents.get(&id)) {
+            return Ok(Some(Arc::clone(stored)));
         }
+        let Some((stored, summand)) = self.view.get_summed(id).map_err(Halt::View)? else { return Ok(None) };
+        if matches!(stored.kind, Kind::Project | Kind::Change) {
+            parents.insert(id, Arc::clone(&stored));
+        } else {
+            self.read.set(summand.map(|summand| (stored.version, summand)));
+        }
+        Ok(Some(stored))
     }
 
     /// Whether a command before this one of the same entry has changed anything.

@@ -1,5 +1,6 @@
 //! All that the machine may see of the state.
 
+use crate::digest::Digest;
 use crate::id::{EventId, RecordId, Revision};
 use crate::order_key::fold;
 use crate::record::{Kind, Record};
@@ -19,6 +20,9 @@ pub struct Stored {
     /// The record; `None` = deleted at `version`.
     pub record: Option<Record>,
 }
+
+/// A version, with what it adds to the digest where that is known without hashing it again.
+pub type Summed = (Arc<Stored>, Option<Digest>);
 
 /// A record that changed after a revision.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,6 +50,14 @@ pub trait View {
     /// # Errors
     /// Where the storage can't be read.
     fn get(&self, id: RecordId) -> Result<Option<Arc<Stored>>, Self::Error>;
+
+    /// The same as [`View::get`], for a view that keeps the summands of [`crate::Effects::records`].
+    ///
+    /// # Errors
+    /// Where the storage can't be read.
+    fn get_summed(&self, id: RecordId) -> Result<Option<Summed>, Self::Error> {
+        Ok(self.get(id)?.map(|stored| (stored, None)))
+    }
 
     /// The newest version at or before `revision`; `None` also where that is a deletion at or before the horizon, even if the record came back
     /// later.

@@ -4,6 +4,7 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard};
 use std::time::Instant;
 
+use zyflow_machine::Effects;
 use zyflow_machine::id::Revision;
 use zyflow_machine::outcome::Outcome;
 
@@ -36,15 +37,15 @@ impl Shared {
         let position = entry.position;
         check_order(applier.position, position)?;
         let revision = position.revision();
-        let (outcomes, rows) = match entry.payload {
+        let Effects { outcomes, rows, records } = match entry.payload {
             EntryPayload::Blank => {
                 applier.machine.skip(revision);
-                (Vec::new(), Vec::new())
+                Effects::default()
             }
             EntryPayload::Membership(membership) => {
                 applier.machine.skip(revision);
                 applier.membership = Some((position, membership));
-                (Vec::new(), Vec::new())
+                Effects::default()
             }
             EntryPayload::Batch(batch) => {
                 if batch.commands.iter().any(|command| command.body.forgets().is_some()) {
@@ -56,14 +57,14 @@ impl Shared {
                 if !asked.is_empty() {
                     self.begin_to_forget(&mut applier, asked)?;
                 }
-                (effects.outcomes, effects.rows)
+                effects
             }
         };
         applier.position = Some(position);
         self.digests()?.keep(revision, Digests::of(&applier.machine));
         self.level.store(applier.machine.level().0, Ordering::Relaxed);
         self.forgotten.store(applier.machine.forgotten().0, Ordering::Relaxed);
-        let change = Arc::new(Recorded::new(revision, rows, applier.machine.level()));
+        let change = Arc::new(Recorded::of_encoded(revision, rows, &records, applier.machine.level()));
         self.publish(&change)?;
         self.say_rights(applier.machine.rights());
         self.enqueue(&mut applier, &change);

@@ -15,7 +15,7 @@ use zyflow_machine::event::{Fact, Provenance};
 use zyflow_machine::forget::Texts;
 use zyflow_machine::format;
 use zyflow_machine::id::{EventId, RecordId};
-use zyflow_machine::record::{Kind, Record};
+use zyflow_machine::record::Kind;
 use zyflow_machine::view::Stored;
 
 use super::entry::Row;
@@ -60,13 +60,8 @@ impl Body {
     /// The body of a row that is made elsewhere than by applying.
     pub(crate) fn of_row(row: &Row) -> Self {
         let (mut plain, stored) = (Vec::new(), &row.stored);
-        append(
-            &mut plain,
-            stored.kind,
-            stored.parent,
-            &stored.order,
-            (stored.record.as_ref(), &row.fact, &row.provenance),
-        );
+        let record = format::encode_record(stored.record.as_ref());
+        append(&mut plain, stored.kind, stored.parent, &stored.order, (&record, &row.fact, &row.provenance));
         Self { plain }
     }
 
@@ -95,7 +90,8 @@ impl Body {
         let mut provenance = format::decode_provenance(parts.provenance).map_err(undecodable("a provenance"))?;
         texts.clean_provenance(&mut provenance);
         let mut clean = Vec::with_capacity(self.plain.len());
-        append(&mut clean, front.kind, front.parent, &order, (record.as_ref(), &fact, &provenance));
+        let record = format::encode_record(record.as_ref());
+        append(&mut clean, front.kind, front.parent, &order, (&record, &fact, &provenance));
         Ok((clean != self.plain).then_some(Self { plain: clean }))
     }
 
@@ -153,19 +149,19 @@ fn undecodable(what: &'static str) -> impl FnOnce(format::FormatError) -> Tables
     move |source| TablesError::Undecodable { what: what.to_owned(), source }
 }
 
-/// Appends the body of a row.
+/// Appends the body of a row, whose record is encoded already.
 pub(super) fn append(
     out: &mut Vec<u8>,
     kind: Kind,
     parent: RecordId,
     order: &[u8],
-    (record, fact, provenance): (Option<&Record>, &Fact, &Provenance),
+    (record, fact, provenance): (&[u8], &Fact, &Provenance),
 ) -> Lies {
     out.extend_from_slice(&BODY_FORMAT.to_be_bytes());
     out.push(kind.code());
     out.extend_from_slice(&parent.to_u64().to_be_bytes());
     append_part(out, |out| out.extend_from_slice(order));
-    let record = append_part(out, |out| format::append_record(out, record));
+    let record = append_part(out, |out| out.extend_from_slice(record));
     let fact = append_part(out, |out| format::append_fact(out, fact));
     format::append_provenance(out, provenance);
     Lies { record, fact }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use quick_cache::Weighter;
 use quick_cache::sync::{Cache, DefaultLifecycle};
+use zyflow_machine::Digest;
 use zyflow_machine::id::EventId;
 use zyflow_machine::view::Stored;
 
@@ -16,7 +17,7 @@ use super::hash::HashIds;
 const FIXED_BYTES: usize = 768;
 
 /// Bytes of an encoded record besides itself: its allocation and the cache's own entry.
-const ENCODED_FIXED_BYTES: usize = 128;
+const ENCODED_FIXED_BYTES: usize = 160;
 
 /// Versions by `K`.
 pub(crate) type VersionCache<K> = Cache<K, Cached, ByBytes, HashIds>;
@@ -24,8 +25,9 @@ pub(crate) type VersionCache<K> = Cache<K, Cached, ByBytes, HashIds>;
 /// A version in a cache.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Cached {
-    /// As the writer leaves it: the front of its body, in one allocation. Most are replaced or pushed out before anybody reads them.
-    Encoded(EventId, Arc<[u8]>),
+    /// As the writer leaves it: the front of its body, in one allocation, and what it adds to the digest. Most are replaced or pushed out before
+    /// anybody reads them.
+    Encoded(EventId, Arc<[u8]>, Digest),
     /// As a reader leaves it.
     Decoded(Arc<Stored>),
 }
@@ -33,14 +35,22 @@ pub(crate) enum Cached {
 impl Cached {
     pub(crate) fn version(&self) -> EventId {
         match self {
-            Self::Encoded(version, _) => *version,
+            Self::Encoded(version, ..) => *version,
             Self::Decoded(stored) => stored.version,
+        }
+    }
+
+    /// What it adds to the digest, where that is kept.
+    pub(crate) fn summand(&self) -> Option<Digest> {
+        match self {
+            Self::Encoded(.., summand) => Some(*summand),
+            Self::Decoded(_) => None,
         }
     }
 
     pub(crate) fn into_stored(self) -> Arc<Stored> {
         match self {
-            Self::Encoded(version, bytes) => {
+            Self::Encoded(version, bytes, _) => {
                 let stored = Front::of(&bytes).and_then(|front| front.stored(version).ok());
                 Arc::new(stored.expect("invariant: this process has encoded it"))
             }
@@ -55,7 +65,7 @@ pub(crate) struct ByBytes;
 impl<K> Weighter<K, Cached> for ByBytes {
     fn weight(&self, _: &K, cached: &Cached) -> u64 {
         let bytes = match cached {
-            Cached::Encoded(_, bytes) => ENCODED_FIXED_BYTES + bytes.len(),
+            Cached::Encoded(_, bytes, _) => ENCODED_FIXED_BYTES + bytes.len(),
             Cached::Decoded(stored) => bytes_of(stored),
         };
         u64::try_from(bytes).unwrap_or(u64::MAX)

@@ -16,7 +16,7 @@
 //! nothing newer is here. Chains are in version order. Rows are decoded by whoever asked for them, once the lock is let go of.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeSet, HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 use std::ops::Range;
 use std::sync::Arc;
 
@@ -75,7 +75,7 @@ pub(crate) struct Overlay {
     /// As of the newest applied entry.
     retention: Retention,
     chains: HashMap<RecordId, Chain, HashIds>,
-    members: HashMap<Family, BTreeSet<RecordId>, HashIds>,
+    members: HashMap<Family, HashSet<RecordId, HashIds>, HashIds>,
     families: Families,
     drops: u64,
     /// Applied changes with rows that SQLite hasn't got, in order.
@@ -269,10 +269,11 @@ impl Overlay {
         is_gone(row.outline().version, row.outline().is_live, self.retention.horizon)
     }
 
-    /// The rows that are here of a family, each the newest at or before `at`, and what lies below.
+    /// The rows that are here of a family, by id, each the newest at or before `at`, and what lies below.
     pub(crate) fn look_members(&self, family: Family, at: Revision) -> (Arc<Base>, Vec<RecordedRow>) {
-        let members = self.members.get(&family).into_iter().flatten();
-        let rows = members.filter_map(|id| newest(self.chains.get(id)?, at)).cloned().collect();
+        let mut members: Vec<RecordId> = self.members.get(&family).into_iter().flatten().copied().collect();
+        members.sort_unstable();
+        let rows = members.iter().filter_map(|id| newest(self.chains.get(id)?, at)).cloned().collect();
         (Arc::clone(&self.base), rows)
     }
 

@@ -7,19 +7,20 @@
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
-use zyflow_machine::Level;
+use zyflow_machine::encoded::EncodedRecords;
 use zyflow_machine::event::{Provenance, RowChange};
 use zyflow_machine::id::{ClusterTime, EventId, RecordId, Revision};
 use zyflow_machine::record::{Kind, Record, Retention};
 use zyflow_machine::view::Stored;
+use zyflow_machine::{Digest, Level};
 
 use super::body::{self, Body, Front};
-use super::entry::{Change, Row, text_bytes};
+use super::entry::{Change, Row};
 use super::flush::{moves, status_of};
 use super::packed;
 
-/// Room for a body besides its texts.
-const USUAL_BYTES: usize = 160;
+/// Room for a body besides its record.
+const USUAL_BYTES: usize = 112;
 
 /// Bytes that a row takes in memory besides its texts, roughly, once somebody has decoded it.
 const FIXED_BYTES: usize = 1024;
@@ -60,6 +61,8 @@ pub struct Outline {
     pub(crate) previous: Option<EventId>,
     pub(crate) status: Option<u8>,
     pub(crate) is_live: bool,
+    /// What it adds to the digest.
+    pub(crate) summand: Digest,
     body: Range<usize>,
 }
 
@@ -74,13 +77,27 @@ impl Recorded {
     /// The rows that the machine has made at a revision, in version order, in the format that `level` allows.
     #[must_use]
     pub fn new(revision: Revision, rows: Vec<(RowChange, Arc<Provenance>)>, level: Level) -> Self {
-        let room = rows.iter().map(|(row, _)| USUAL_BYTES + text_bytes(row.record.as_ref())).sum();
-        let mut bodies = Vec::with_capacity(room);
+        let mut records = EncodedRecords::default();
+        for (row, _) in &rows {
+            records.push(row.id, row.record.as_ref());
+        }
+        Self::of_encoded(revision, rows, &records, level)
+    }
+
+    /// The same, with the records of these rows as the machine has encoded them.
+    pub(crate) fn of_encoded(
+        revision: Revision,
+        rows: Vec<(RowChange, Arc<Provenance>)>,
+        records: &EncodedRecords,
+        level: Level,
+    ) -> Self {
+        assert_eq!(rows.len(), records.iter().len(), "every row has its record");
+        let mut bodies = Vec::with_capacity(rows.len() * USUAL_BYTES + records.bytes());
         let mut retention = None;
-        let outlines = rows.iter().map(|(row, provenance)| {
+        let outlines = rows.iter().zip(records.iter()).map(|((row, provenance), (encoded, summand))| {
             let start = bodies.len();
             let record = row.record.as_ref();
-            let lies = body::append(&mut bodies, row.kind, row.parent, &row.order, (record, &row.fact, provenance));
+            let lies = body::append(&mut bodies, row.kind, row.parent, &row.order, (encoded, &row.fact, provenance));
             if level >= packed::SINCE {
                 packed::pack(&mut bodies, start, &lies);
             }
@@ -98,6 +115,7 @@ impl Recorded {
                 previous: row.previous,
                 status: status_of(record),
                 is_live: record.is_some(),
+                summand,
                 body: start..bodies.len(),
             }
         });

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::record::Kind;
-use zyflow_machine::view::{Changed, Stored, View, is_gone};
+use zyflow_machine::view::{Changed, Stored, Summed, View, is_gone};
 
 use super::cache::Cached;
 use super::codec::Codec;
@@ -77,6 +77,11 @@ impl TablesView {
 
     /// A version, the newest at or before `at`, which isn't after the view's own revision.
     fn version_at(&self, id: RecordId, at: Revision) -> Result<Option<Arc<Stored>>, TablesError> {
+        Ok(self.summed_at(id, at)?.map(|(stored, _)| stored))
+    }
+
+    /// The same, with its summand where memory has that.
+    fn summed_at(&self, id: RecordId, at: Revision) -> Result<Option<Summed>, TablesError> {
         if id.0.revision() > at {
             return Ok(None);
         }
@@ -86,13 +91,13 @@ impl TablesView {
         };
         refuse_compacted(at, horizon)?;
         let (base, drops) = match looked {
-            Looked::Found(row) => return Ok(Some(row.stored())),
+            Looked::Found(row) => return Ok(Some((row.stored(), Some(row.outline().summand)))),
             Looked::Gone => return Ok(None),
             Looked::Below { base, drops } => (base, drops),
         };
         let found = self.version_below(id, at, &base, drops)?;
         self.refuse_compacted_since(at)?;
-        Ok(found.filter(|stored| !is_gone(stored.version, stored.record.is_some(), horizon)))
+        Ok(found.filter(|(stored, _)| !is_gone(stored.version, stored.record.is_some(), horizon)))
     }
 
     /// The same from the cache and SQLite.
@@ -102,7 +107,7 @@ impl TablesView {
         at: Revision,
         base: &Base,
         drops: u64,
-    ) -> Result<Option<Arc<Stored>>, TablesError> {
+    ) -> Result<Option<Summed>, TablesError> {
         let keep = |stored: &Arc<Stored>| {
             let overlay = self.shared.overlay()?;
             if overlay.may_cache(id, drops) {
@@ -113,12 +118,12 @@ impl TablesView {
         let cached = base.cache.get(&id);
         let is_cached = cached.is_some();
         if let Some(cached) = cached.filter(|cached| cached.version().revision() <= at) {
-            let is_encoded = matches!(cached, Cached::Encoded(..));
+            let (is_encoded, summand) = (matches!(cached, Cached::Encoded(..)), cached.summand());
             let stored = cached.into_stored();
             if is_encoded && self.asks_again(&stored) {
                 keep(&stored)?;
             }
-            return Ok(Some(stored));
+            return Ok(Some((stored, summand)));
         }
         let connection = self.pool(base).lease()?;
         if !is_cached {
@@ -126,10 +131,10 @@ impl TablesView {
             if newest.version.revision() <= at {
                 let stored = self.open(id, &newest)?;
                 keep(&stored)?;
-                return Ok(Some(stored));
+                return Ok(Some((stored, None)));
             }
         }
-        read::at(&connection, id, at)?.map(|sealed| self.open(id, &sealed)).transpose()
+        read::at(&connection, id, at)?.map(|sealed| Ok((self.open(id, &sealed)?, None))).transpose()
     }
 
     /// Whether it is worth keeping decoded: apply reads a block to replace it.
@@ -258,7 +263,11 @@ impl TablesView {
 
     /// What was read at a revision holds only if the horizon hasn't passed it meanwhile.
     pub(crate) fn refuse_compacted_since(&self, at: Revision) -> Result<(), TablesError> {
-        refuse_compacted(at, self.shared.overlay()?.retention().horizon)
+        match self.lane {
+            // Only apply moves it.
+            Lane::Apply => Ok(()),
+            Lane::Query => refuse_compacted(at, self.shared.overlay()?.retention().horizon),
+        }
     }
 
     /// Apply latches its errors itself, once it has let go of the applier.
@@ -297,6 +306,10 @@ impl View for TablesView {
 
     fn get(&self, id: RecordId) -> Result<Option<Arc<Stored>>, TablesError> {
         self.settle(self.version_at(id, self.at))
+    }
+
+    fn get_summed(&self, id: RecordId) -> Result<Option<Summed>, TablesError> {
+        self.settle(self.summed_at(id, self.at))
     }
 
     fn get_at(&self, id: RecordId, revision: Revision) -> Result<Option<Arc<Stored>>, TablesError> {

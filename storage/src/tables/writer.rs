@@ -253,7 +253,8 @@ impl Writer {
             .write()
             .map_err(|_| TablesError::Poisoned)?
             .extend(group.rows().map(|row| (row.outline.version, row.outline.previous)));
-        let cached = |row: GroupRow<'_>| Cached::Encoded(row.outline.version, row.front().bytes.into());
+        let cached =
+            |row: GroupRow<'_>| Cached::Encoded(row.outline.version, row.front().bytes.into(), row.outline.summand);
         if group.size.ops <= KEEPS_PAST_OPS_MAX {
             let mut newest = BTreeMap::new();
             for row in group.rows() {

@@ -142,8 +142,8 @@ pub(super) fn check_transition<V: View>(
     if from == to {
         return Ok(());
     }
-    let policy = policy_of(scratch, block.change)?;
-    if policy.is_none_or(|policy| policy.allows(from, to)) {
+    let project = scratch.get(known(scratch, Kind::Change, block.change)?.parent)?;
+    if project.as_deref().and_then(policy_of).is_none_or(|policy| policy.allows(from, to)) {
         return Ok(());
     }
     Err(Reject::Transition { task, from, to }.into())
@@ -180,14 +180,11 @@ pub(super) fn check_no_circle<V: View>(scratch: &Scratch<'_, V>, tasks: &[Record
     Ok(())
 }
 
-/// The policy of the project that a change belongs to.
-fn policy_of<V: View>(scratch: &Scratch<'_, V>, change: RecordId) -> Decided<Option<Policy>, V> {
-    let stored = known(scratch, Kind::Change, change)?;
-    let Some(project) = scratch.get(stored.parent)? else { return Ok(None) };
-    Ok(match &project.record {
-        Some(Record::Project(project)) => Some(project.policy.value.clone()),
+fn policy_of(project: &Stored) -> Option<&Policy> {
+    match &project.record {
+        Some(Record::Project(project)) => Some(&project.policy.value),
         _ => None,
-    })
+    }
 }
 
 /// The mark once a status is set: done shows a check, leaving done takes it away, and out-of-sight states leave the mark alone.

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use rusqlite::{Connection, OpenFlags};
-use zyflow_machine::Level;
 use zyflow_machine::command::{Body, TaskField};
 use zyflow_machine::event::Fact;
 use zyflow_machine::id::RecordId;
 use zyflow_machine::view::View;
+use zyflow_machine::{Digest, Level};
 
 use super::harness::{Model, Node, note, populate};
 
@@ -66,4 +66,29 @@ fn a_record_in_the_cache_is_decoded_once_for_all_readers() {
     node.tables().flush().unwrap();
     let read = |task: RecordId| node.view().get(task).unwrap().unwrap();
     assert!(Arc::ptr_eq(&read(tasks[0]), &read(tasks[0])));
+}
+
+/// Nodes have a version in different places when an entry replaces it, and all must come to one digest.
+#[test]
+fn a_version_counts_the_same_whether_its_summand_is_kept_or_hashed_again() {
+    let mut node = Node::new(|_| {});
+    let task = populate(&mut node, 1).2[0];
+    let hashed = |node: &Node| Digest::of_row(task, node.view().get(task).unwrap().unwrap().record.as_ref().unwrap());
+    let kept = |node: &Node| node.view().get_summed(task).unwrap().unwrap().1;
+
+    assert_eq!(kept(&node), Some(hashed(&node)));
+    node.run(note(task, "replaces a version in the overlay"));
+    node.assert_digests_equal();
+
+    node.run(note(task, "replaces an encoded version in the cache"));
+    node.assert_digests_equal();
+
+    assert_eq!(kept(&node), Some(hashed(&node)));
+    assert_eq!(kept(&node), None, "a reader has left it decoded");
+    node.run(note(task, "replaces a decoded version in the cache"));
+    node.assert_digests_equal();
+
+    assert_eq!(node.reopen().unwrap(), 0);
+    node.run(note(task, "replaces a version that only SQLite has"));
+    node.assert_digests_equal();
 }
