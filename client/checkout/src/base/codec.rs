@@ -107,6 +107,9 @@ struct Interner<'a> {
     blocks: Vec<Block>,
     /// The text first: it is what tells blocks apart.
     index: BTreeMap<(&'a str, &'a str, &'a str, u8), u32>,
+    /// The index after the one that was given last. Versions of a file share long runs of lines, so most blocks are found there without a search
+    /// (docs/figures.md#history-cost).
+    expected: u32,
 }
 
 impl<'a> Interner<'a> {
@@ -116,6 +119,13 @@ impl<'a> Interner<'a> {
     }
 
     fn block(&mut self, block: &'a Block) -> u32 {
+        let expected = usize::try_from(self.expected).ok().and_then(|index| self.blocks.get(index));
+        let index = if expected == Some(block) { self.expected } else { self.find_or_add(block) };
+        self.expected = index + 1;
+        index
+    }
+
+    fn find_or_add(&mut self, block: &'a Block) -> u32 {
         let content = &block.content;
         let key = (content.text.as_str(), content.mark.as_str(), content.lead.as_str(), u8::from(block.kind));
         let next =

@@ -70,6 +70,18 @@ fn a_record_comes_back_as_it_was() {
 }
 
 #[test]
+fn versions_whose_lines_are_moved_repeated_and_ticked_come_back_as_they_were() {
+    let mut record = Record::new("a/tasks.md");
+    for words in ["a bb ccc dddd", "a ccc bb dddd", "a a bb bb ccc", "a ee ccc dddd", "dddd a bb"] {
+        record.show(id(7), text(words, 5), By::Us);
+    }
+    let mut ticked = text("a bb ccc dddd", 6);
+    ticked.blocks[2].block.content.mark = "x".to_owned();
+    record.show(id(7), ticked, By::Writer);
+    assert_eq!(codec_for_tests::decode(&codec_for_tests::encode(&record)), record);
+}
+
+#[test]
 fn no_text_lies_on_the_disk_in_clear() {
     let dir = TempDir::new().unwrap();
     store(&dir).save(&path(), &record()).unwrap();

@@ -23,15 +23,19 @@ pub(super) fn with_known_lines(
 ) -> Vec<Known<RecordId>> {
     let mut base = shown[start].text.blocks.clone();
     take_new_ids(&mut base, cluster);
+    let mut beyond: BTreeSet<RecordId> = cluster.iter().map(|known| known.id).collect();
+    for known in &base {
+        beyond.remove(&known.id);
+    }
+    if beyond.is_empty() {
+        // The usual case, which must not cost a pass over all the texts that were shown.
+        return base;
+    }
     let ids = align(&base, document);
     let all = || known.iter().chain(shown);
-    let mut missing: BTreeMap<RecordId, &Known<RecordId>> =
-        all().flat_map(|shown| &shown.text.blocks).map(|known| (known.id, known)).collect();
-    let alive: BTreeSet<RecordId> = cluster.iter().map(|known| known.id).collect();
-    missing.retain(|id, known| alive.contains(id) && known.block.kind != BlockKind::Blank);
-    for known in &base {
-        missing.remove(&known.id);
-    }
+    let shown_beyond = all().flat_map(|shown| &shown.text.blocks).filter(|known| beyond.contains(&known.id));
+    let mut missing: BTreeMap<RecordId, &Known<RecordId>> = shown_beyond.map(|known| (known.id, known)).collect();
+    missing.retain(|_, known| known.block.kind != BlockKind::Blank);
     let aligned: BTreeMap<RecordId, Block> = base.iter().map(|known| (known.id, known.block.clone())).collect();
     let mut same: Vec<Option<&Known<RecordId>>> = vec![None; ids.len()];
     for is_exact in [true, false] {
