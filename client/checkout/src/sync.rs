@@ -54,7 +54,7 @@ use tokio::time::Instant;
 use self::dirt::Dirt;
 use self::file::File;
 use self::files::{Files, Mark};
-use self::flight::{Flights, Landed, Sent};
+use self::flight::{Flights, Landed, Sent, Session};
 use self::forget::Forgotten;
 use self::gate::Gate;
 use self::gone::Confirmed;
@@ -405,6 +405,12 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         let forgotten = self.forgotten.next.filter(|_| self.project.id.is_some());
         let due = files.into_iter().chain(kept).chain(confirmed).chain(list).chain(forgotten);
         due.fold((now + NOTHING_DUE).min(self.walks.due(now)), Instant::min)
+    }
+
+    /// Whether a file can't go on before the next [`Event::Applied`].
+    pub(crate) fn awaits_revision(&mut self) -> bool {
+        matches!(self.flights.session, Session::Open { since, .. } if self.news.then < since)
+            || self.files.is_any_behind()
     }
 
     /// How the checkout stands.

@@ -9,7 +9,7 @@ use zyflow_machine::id::Revision;
 /// The least time between two looks, so that a thousand edits in a second cost two hundred.
 const EDITS_GAP: Duration = Duration::from_millis(5);
 
-/// The same while only notes, claims and the like are written, which change no file.
+/// The same while only notes, claims and the like are written, which change no file, and while no file waits for a revision.
 const RUNTIME_GAP: Duration = Duration::from_millis(40);
 
 /// See the module.
@@ -25,9 +25,11 @@ impl Applied {
     }
 
     /// Waits until it is time to look. Nothing is lost where the wait is given up.
-    pub(super) async fn next(&mut self) -> Result<(), RecvError> {
+    ///
+    /// A revision that `is_awaited` may hold no edit: it may be that of a new session, or of a command that was refused.
+    pub(super) async fn next(&mut self, is_awaited: bool) -> Result<(), RecvError> {
         if let Some(looked) = self.looked {
-            if let Some(mut edited) = self.edited.clone() {
+            if !is_awaited && let Some(mut edited) = self.edited.clone() {
                 // By an edit or by time: both end the gap.
                 drop(timeout_at(looked + RUNTIME_GAP, edited.changed()).await);
             }
@@ -49,16 +51,23 @@ mod tests {
     use super::*;
 
     #[tokio::test(start_paused = true)]
-    async fn an_edit_is_looked_at_sooner_than_a_note() {
+    async fn an_edit_or_an_awaited_revision_is_looked_at_sooner_than_a_note() {
         let (revision, edited) = (watch::Sender::new(Revision(0)), watch::Sender::new(()));
         let mut applied = Applied::new(revision.subscribe(), Some(edited.subscribe()));
-        for (is_edit, gap) in [(false, Duration::ZERO), (false, RUNTIME_GAP), (true, EDITS_GAP), (false, RUNTIME_GAP)] {
+        for (is_edit, is_awaited, gap) in [
+            (false, false, Duration::ZERO),
+            (false, false, RUNTIME_GAP),
+            (true, false, EDITS_GAP),
+            (false, false, RUNTIME_GAP),
+            (false, true, EDITS_GAP),
+            (false, false, RUNTIME_GAP),
+        ] {
             let begun = Instant::now();
             revision.send_modify(|revision| revision.0 += 1);
             edited.send_if_modified(|()| is_edit);
             // Something else comes in between, as in the engine's loop.
-            if timeout_at(begun + EDITS_GAP / 5, applied.next()).await.is_err() {
-                applied.next().await.unwrap();
+            if timeout_at(begun + EDITS_GAP / 5, applied.next(is_awaited)).await.is_err() {
+                applied.next(is_awaited).await.unwrap();
             }
             assert_eq!(begun.elapsed(), gap);
         }

@@ -108,11 +108,12 @@ impl<C: Cluster> Engine<C> {
     async fn select(&mut self, stop: &CancellationToken) -> Next {
         let status = self.status_rest.until().filter(|_| self.is_unpublished);
         let due = status.into_iter().fold(self.rules.next_due(), Instant::min);
+        let is_awaited = self.rules.awaits_revision();
         let event = tokio::select! {
             () = stop.cancelled() => return Next::Stop,
             hint = self.rules.disk.watcher.next() => Event::Hint(hint),
             Some(Ok(landed)) = self.flights.join_next() => Event::Landed(Box::new(landed)),
-            Ok(()) = self.applied.next() => Event::Applied,
+            Ok(()) = self.applied.next(is_awaited) => Event::Applied,
             Ok(()) = self.wishes.changed() => Event::Wish(*self.wishes.borrow_and_update()),
             () = sleep_until(due) => return Next::Timer,
         };

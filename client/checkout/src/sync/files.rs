@@ -136,6 +136,12 @@ impl Files {
         self.marked.keys().next().and_then(|mark| if let Mark::Due(at) = mark { Some(*at) } else { None })
     }
 
+    /// Whether any waits for a revision.
+    pub(super) fn is_any_behind(&mut self) -> bool {
+        self.settle();
+        self.marked.range(Mark::Behind(Revision(0))..=Mark::Behind(Revision(u64::MAX))).next().is_some()
+    }
+
     /// Whether any command isn't answered yet.
     pub(super) fn is_any_asked(&mut self) -> bool {
         self.settle();

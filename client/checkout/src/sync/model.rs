@@ -33,6 +33,8 @@ mod small;
 #[cfg(feature = "simulation")]
 pub mod team;
 #[cfg(test)]
+mod waits;
+#[cfg(test)]
 mod world;
 mod writers;
 
