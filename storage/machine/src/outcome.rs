@@ -71,9 +71,9 @@ pub enum Reject {
         id: RecordId,
     },
     /// Something is over a limit.
-    #[error("{what} is {actual}, over the limit of {limit}")]
+    #[error("too many {what}: {actual}, and at most {limit} are allowed")]
     OverLimit {
-        /// What.
+        /// What is counted, in the plural: "bytes of a note".
         what: String,
         /// How much it is.
         actual: u64,
