@@ -49,6 +49,7 @@ room() {
 # A change of CXX compiles RocksDB again, so it names a copy that every checkout shares.
 build_env() {
   cmp -s deploy/rocksdb-cxx "$cache/c++" || install -m 755 deploy/rocksdb-cxx "$cache/c++"
+  install -C -m 644 deploy/rocksdb-crc32c.cc "$cache"
   export CC="ccache gcc" CXX="$cache/c++"
   export RUSTFLAGS="${RUSTFLAGS:--C link-arg=-fuse-ld=mold}"
   # Random tests begin at the same place each time, so that a failure is about the change; another number tries others.
