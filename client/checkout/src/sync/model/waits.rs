@@ -10,7 +10,9 @@ fn the_revisions_of_a_new_session_and_of_an_edit_are_awaited_until_they_are_appl
     let mut world = World::new(&schedule, None);
     world.hear_all(0);
     let mut awaits_after = |actions: &str| {
-        script(actions).iter().for_each(|action| world.act(action));
+        for action in &script(actions) {
+            world.act(action);
+        }
         (world.copies[0].rules.as_mut().unwrap().awaits_revision(), world.proposals)
     };
     assert_eq!(awaits_after("0 step"), (false, 0));
