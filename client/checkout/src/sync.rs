@@ -313,7 +313,14 @@ impl<C: Cluster, H: Host> Rules<C, H> {
                 self.head.lock = Lock::default();
                 return;
             }
-            Hint::Folder(path) => return self.folder_moved(&path),
+            Hint::Folder(place) => {
+                self.folder_moved(&place);
+                // It may stand, or have stood, where a file belongs.
+                if let Some(path) = self.path_of(&place).filter(|path| self.files.contains(path)) {
+                    self.touched(&path, false, now);
+                }
+                return;
+            }
             Hint::Locked(path) | Hint::Unlocked(path) if !self.is_in_git(&path) => return,
             Hint::Locked(_) => return self.head.lock.take(),
             Hint::Unlocked(_) => return self.git_unlocked(),
@@ -324,11 +331,15 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             self.kept_was_touched(name, is_settled, now);
         } else if self.is_in_git(&path) {
             // HEAD, index, refs, a lock: the next round looks at what git did.
-        } else if let Ok(relative) = path.strip_prefix(&self.config.root)
-            && let Some(Ok(path)) = relative.to_str().map(FilePath::parse)
-        {
+        } else if let Some(path) = self.path_of(&path) {
             self.touched(&path, is_settled, now);
         }
+    }
+
+    /// The path by which a place in the checkout is known.
+    fn path_of(&self, place: &Path) -> Option<FilePath> {
+        let path = FilePath::parse(place.strip_prefix(&self.config.root).ok()?.to_str()?).ok()?;
+        Some(self.files.known_as(&path))
     }
 
     /// Whether something lies where git leaves its traces.
@@ -351,11 +362,10 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     }
 
     fn touched(&mut self, path: &FilePath, is_settled: bool, now: Instant) {
-        let path = &self.files.known_as(path);
         if !self.is_synced(path) {
-            // A folder that was moved in or away brings files along without a hint for each.
+            // A folder that was moved in or away brings files along without a hint for each. A link in its place hides them.
             let place = self.config.root.join(path.as_str());
-            if self.disk.is_watched(&place) || self.disk.is_folder(path) {
+            if self.disk.is_watched(&place) || self.files.is_any_below(path) || self.disk.is_folder(path) {
                 self.folder_moved(&place);
             }
             return;

@@ -110,6 +110,17 @@ impl Files {
         self.entries.keys().filter(|path| folder.is_empty() || is_below(path)).cloned().collect()
     }
 
+    /// Whether there is any below a folder, without going through all of them.
+    pub(super) fn is_any_below(&self, folder: &FilePath) -> bool {
+        let start = format!("{}/", folder.as_str());
+        if let Some(spelled) = &self.spelled {
+            let start = fold(&start);
+            return spelled.range(start.clone()..).next().is_some_and(|(path, _)| path.starts_with(&start));
+        }
+        let alike = self.entries.range(folder..).map(|(path, _)| path.as_str());
+        alike.take_while(|path| path.starts_with(folder.as_str())).any(|path| path.starts_with(&start))
+    }
+
     /// Those with this mark, as they stand now.
     pub(super) fn marked(&self, mark: Mark) -> impl Iterator<Item = (&FilePath, &File)> {
         let known = self.marked.get(&mark).into_iter().flatten();

@@ -73,7 +73,9 @@ fn a_megabyte_of_any_shape_and_control_characters_are_text() {
 /// A pipe, a socket, a device and a folder by the name of a synced file: none is opened for good, none is waited for.
 #[test]
 fn what_is_no_file_is_left_alone() {
-    scene(async |node, bench, running| {
+    run(async {
+        let node = &one();
+        let (bench, running) = agreed_without_deletions(node).await;
         let fifo = |file: &Path| mknodat(CWD, file, FileType::Fifo, Mode::from_raw_mode(0o644), 0).is_ok();
         let device = |file: &Path| {
             let null = rustix::fs::makedev(1, 3);
@@ -100,6 +102,46 @@ fn what_is_no_file_is_left_alone() {
             running.synced().await;
         }
         assert!(!bench.root().join("elsewhere.md").exists());
+        running.stop().await;
+    });
+}
+
+/// Like [`agreed`], but a file may be missing as long as the test needs to put something in its place. Only hints make the checkout look.
+async fn agreed_without_deletions(node: &Arc<Node>) -> (Bench, Running) {
+    let mut bench = Bench::new(node);
+    (bench.timing.deletion_grace, bench.timing.rescan) = (DEADLINE * 10, DEADLINE * 10);
+    bench.write(TWO);
+    let running = bench.start();
+    running.synced().await;
+    (bench, running)
+}
+
+#[test]
+fn a_folder_that_comes_and_goes_in_the_place_of_a_file_is_noticed() {
+    run(async {
+        let (bench, running) = agreed_without_deletions(&one()).await;
+        fs::remove_file(bench.file()).unwrap();
+        running.is(PATH, FileState::DeletionPending).await;
+        fs::create_dir(bench.file()).unwrap();
+        running.says(PATH, "not a regular file").await;
+        fs::remove_dir(bench.file()).unwrap();
+        running.is(PATH, FileState::DeletionPending).await;
+        running.stop().await;
+    });
+}
+
+#[test]
+fn a_link_that_comes_and_goes_in_the_place_of_a_folder_is_noticed() {
+    run(async {
+        let (bench, running) = agreed_without_deletions(&one()).await;
+        let folder = bench.file().parent().unwrap().to_owned();
+        fs::remove_dir_all(&folder).unwrap();
+        running.is(PATH, FileState::DeletionPending).await;
+        symlink(bench.dir.path(), &folder).unwrap();
+        running.says(PATH, "not a regular file").await;
+        fs::remove_file(&folder).unwrap();
+        running.is(PATH, FileState::DeletionPending).await;
+        running.stop().await;
     });
 }
 
