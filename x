@@ -181,10 +181,19 @@ cmd_portable() {
     say "it is $out/$arch/zyflow"
   done
 }
+# repeat_failures LOG: thousands of lines follow a test that failed early, so the beginning of what it said is repeated at the end.
+repeat_failures() {
+  awk -v all="$1" '
+    /^---- .* ----$/ { if (!failed++) print "\nThe tests that failed, from " all ":"; left = 40 }
+    /^(stack backtrace|failures):$/ { left = 0 }
+    left-- > 0' "$1"
+}
 # Cargo builds both programs with the tests, so that nothing is built twice.
 cmd_test() {
   bundle
-  say "tests"; cargo test --workspace --no-fail-fast "$@"
+  local log="$CARGO_TARGET_DIR/tests.log"
+  say "tests"
+  cargo test --workspace --no-fail-fast "$@" | tee "$log" || { repeat_failures "$log"; exit 101; }
   [ $# -gt 0 ] || console_tests
 }
 cmd_console() { dev_binaries "the console is tested"; console_tests; }
