@@ -128,9 +128,9 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         }
         match source {
             Source::Staged => {
+                // Also where HEAD has moved: that may have been the command before, as in `git commit && git pull`.
                 let until = jump.since + self.config.timing.git_hold;
-                let is_half_way = jump.from.is_none() && now < until;
-                return Ok(if is_half_way { Pulled::HalfWay(until) } else { Pulled::Edit });
+                return Ok(if now < until { Pulled::HalfWay(until) } else { Pulled::Edit });
             }
             Source::Saved => {}
             Source::Head if is_saved => {}

@@ -857,6 +857,34 @@ fn half_a_checkout_is_no_edit() {
     });
 }
 
+/// `git commit && git revert HEAD`: HEAD has moved, but for the first command, and the second has yet to move it.
+#[test]
+fn half_a_revert_right_after_a_commit_is_no_edit() {
+    run(async {
+        let node = one();
+        let (bench, running) = committed(&node, WritePolicy::Clean).await;
+        bench.write(THREE);
+        cluster_holds(&node, THREE).await;
+        running.synced().await;
+        let proposals = node.proposals();
+        running.handle.pause();
+        running.paused("by request").await;
+        bench.commit("two");
+        bench.git(&["read-tree", "-m", "-u", "HEAD", "HEAD~1"]);
+        running.handle.resume();
+        let is_judged = || running.state_of(PATH) == Some(FileState::Syncing) || node.proposals() != proposals;
+        until(|| "the text is looked at".to_owned(), is_judged).await;
+        running.looked_at().await;
+        assert_eq!(node.proposals(), proposals);
+        let revert = bench.git(&["commit-tree", "-p", "HEAD", "-m", "back", "HEAD~1^{tree}"]);
+        bench.git(&["update-ref", "-m", "revert: back", "HEAD", revert.trim()]);
+        bench.holds(THREE).await;
+        running.synced().await;
+        assert_eq!((cluster_text(&node).as_str(), node.proposals()), (THREE, proposals));
+        running.stop().await;
+    });
+}
+
 /// While the new text is written down and not yet in its place, git sees a clean tree: a temporary in it would come and go under the
 /// feet of `git add .`, which gives up then.
 #[test]
