@@ -72,13 +72,13 @@ pub struct Sealing<'a> {
 
 impl Tables {
     /// Begins the next object of a backup: what it holds is settled when this returns, however much is applied before it is written.
-    /// `None` = nothing was applied after the last one. Waits for SQLite.
+    /// `None` = nothing was applied after the last one. Waits until SQLite has all that is applied.
     ///
     /// # Errors
     /// What follows the last object isn't kept any more, was undone by a restore, or hasn't been applied here; or this node doesn't know
     /// yet what still stood at the chain's oldest revision; or the tables can't be read.
     pub fn begin_backup(&self, after: Option<After>, bytes: u64) -> Result<Option<BegunBackup>, BackupError> {
-        self.flush()?;
+        self.flush_applied()?;
         let from = after.filter(|after| after.hash.is_some());
         let Some(source) = BackupSource::open(self, from.map(|after| (after.last, after.oldest)), bytes)? else {
             return Ok(None);

@@ -357,7 +357,7 @@ impl Tables {
     /// [`Tables::recompute_digest`] it goes on past rows that don't open.
     ///
     /// # Errors
-    /// SQLite isn't at that revision yet, it isn't kept any more, or the database can't be read.
+    /// That revision isn't applied yet, doesn't reach the disk in time or isn't kept any more, or the database can't be read.
     pub fn range_digests(
         &self,
         at: Revision,
@@ -365,10 +365,7 @@ impl Tables {
         parts: u64,
     ) -> Result<Vec<RangeDigest>, TablesError> {
         self.view(Some(at))?;
-        let written = self.flush()?;
-        if written < at {
-            return Err(TablesError::Future { revision: at, applied: written });
-        }
+        self.flush_up_to(at)?;
         let base = self.shared.overlay()?.base();
         let connection = base.readers.lease()?;
         let range = (first.to_u64(), last.to_u64());
@@ -388,6 +385,31 @@ impl Tables {
     /// The tables failed or are shut down.
     pub fn flush(&self) -> Result<Revision, TablesError> {
         self.ask(|reply| Job::Flush { reply })
+    }
+
+    /// Waits until SQLite has everything that is applied now.
+    pub(crate) fn flush_applied(&self) -> Result<(), TablesError> {
+        let applied = *self.shared.applied.borrow();
+        self.flush_up_to(applied)
+    }
+
+    /// Waits until SQLite has an applied revision. A flush alone may stop short of it: a node applies what the others have committed while
+    /// its own log is still syncing.
+    fn flush_up_to(&self, revision: Revision) -> Result<(), TablesError> {
+        if self.flush()? >= revision {
+            return Ok(());
+        }
+        let shared = &self.shared;
+        let is_behind = || *shared.flushed.borrow() < revision;
+        let mut applier = shared.applier()?;
+        applier.close_group();
+        shared.wake.notify_one();
+        let waited = shared.room.wait_timeout_while(applier, shared.config.log_wait_max, |applier| {
+            is_behind() && !applier.is_stopped && shared.check().is_ok()
+        });
+        drop(waited.map_err(|_| TablesError::Poisoned)?);
+        shared.check()?;
+        if is_behind() { Err(TablesError::NotWritten { revision }) } else { Ok(()) }
     }
 
     /// Writes everything that is applied and durable, leaves a clean database and ends the writer. Waits for it. Further entries are refused;

@@ -19,6 +19,9 @@ const FLUSH_OPS_MAX: usize = 8192;
 /// in memory; it only bounds what a start replays, and lets one page hold many changes.
 const FLUSH_INTERVAL: Duration = Duration::from_millis(250);
 
+/// Far longer than a sync of the log takes on a disk that works.
+const LOG_WAIT_MAX: Duration = Duration::from_secs(10);
+
 /// Newest versions of records that are kept unsealed: 64 MiB.
 const CACHE_BYTES_MAX: u64 = 64 << 20;
 
@@ -53,6 +56,8 @@ pub struct TablesConfig {
     pub flush_ops_max: usize,
     /// How long a row waits for company.
     pub flush_interval: Duration,
+    /// How long those who need all applied entries in SQLite wait for the log to sync them.
+    pub log_wait_max: Duration,
     /// Bytes of the cache of records.
     pub cache_bytes_max: u64,
     /// Bytes of the cache of past versions.
@@ -82,6 +87,7 @@ impl TablesConfig {
             backlog_bytes_max: BACKLOG_BYTES_MAX,
             flush_ops_max: FLUSH_OPS_MAX,
             flush_interval: FLUSH_INTERVAL,
+            log_wait_max: LOG_WAIT_MAX,
             cache_bytes_max: CACHE_BYTES_MAX,
             past_versions_bytes_max: PAST_VERSIONS_BYTES_MAX,
             past_links_max: PAST_LINKS_MAX,

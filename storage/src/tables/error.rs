@@ -129,6 +129,12 @@ pub enum TablesError {
         /// Its time.
         first: ClusterTime,
     },
+    /// An applied entry hasn't reached SQLite in time: it follows the sync of this node's log.
+    #[error("revision {revision} has not reached this node's disk in time: try again, or ask another node")]
+    NotWritten {
+        /// What was waited for.
+        revision: Revision,
+    },
     /// No randomness for a new database.
     #[error("tables: the operating system gives no random bytes: {0}")]
     Random(getrandom::Error),
@@ -172,6 +178,7 @@ impl TablesError {
             | Self::Future { .. }
             | Self::Undone { .. }
             | Self::BeforeFirst { .. }
+            | Self::NotWritten { .. }
             | Self::Random(_)
             | Self::Stopped
             | Self::Failed(_)
@@ -187,6 +194,7 @@ impl TablesError {
                 | Self::Future { .. }
                 | Self::Undone { .. }
                 | Self::BeforeFirst { .. }
+                | Self::NotWritten { .. }
                 | Self::Stopped
         )
     }

@@ -142,7 +142,7 @@ impl Tables {
     /// # Errors
     /// The tables can't be read.
     pub fn find_texts(&self, texts: &Texts) -> Result<TextsFound, TablesError> {
-        self.flush()?;
+        self.flush_applied()?;
         self.shared.settle(find(&self.shared, texts))
     }
 }

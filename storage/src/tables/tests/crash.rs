@@ -1,12 +1,15 @@
 //! What a crash may take, and what it may not.
 
 use std::process::Command as Process;
+use std::time::Duration;
 
 use rusqlite::{Connection, OpenFlags};
+use zyflow_machine::forget::Texts;
 use zyflow_machine::id::{RecordId, Revision};
 
 use super::harness::{Node, edit, insert_first, local_key, note, populate, wait_until};
-use crate::tables::{EntryPayload, Tables, TablesConfig};
+use crate::backup::BackupError;
+use crate::tables::{EntryPayload, Tables, TablesConfig, TablesError};
 
 /// The largest revision of any row in the database, as a second connection sees it.
 fn newest_row(node: &Node) -> u64 {
@@ -35,6 +38,43 @@ fn what_was_flushed_is_there_after_a_kill_and_the_rest_is_replayed_once() {
     assert_eq!(node.view().blocks(change).unwrap(), blocks);
     assert_eq!(node.view().history(tasks[0]).unwrap().len(), 3);
     assert_eq!(node.assert_digests_equal(), before);
+}
+
+/// A follower applies what others have committed before its own log has synced it.
+#[test]
+fn who_reads_sqlite_alone_waits_for_the_log_to_sync_what_is_applied() {
+    type Asks = fn(&Tables, Revision) -> Result<Revision, TablesError>;
+    let backup: Asks = |tables, _| match tables.begin_backup(None, u64::MAX) {
+        Err(BackupError::Tables(error)) => Err(error),
+        begun => Ok(begun.unwrap().unwrap().last()),
+    };
+    let texts: Asks = |tables, _| Ok(tables.find_texts(&Texts::new(["words".to_owned()]))?.at);
+    let ranges: Asks = |tables, at| tables.range_digests(at, (RecordId::ROOT, RecordId::from_u64(9)), 1).map(|_| at);
+    let (mut seen, mut expected) = (Vec::new(), Vec::new());
+    for (name, ask) in [("backup", backup), ("texts", texts), ("ranges", ranges)] {
+        for is_synced_in_time in [true, false] {
+            let mut node = Node::new(|config| {
+                config.log_wait_max = if is_synced_in_time { Duration::from_mins(1) } else { Duration::ZERO };
+            });
+            let (_, _, tasks) = populate(&mut node, 1);
+            node.durable.send_replace(Some(node.tables().flush().unwrap().0));
+            node.run(note(tasks[0], "words"));
+            let (tables, applied) = (node.tables(), *node.tables().applied().borrow());
+            let answer = std::thread::scope(|scope| {
+                let asking = scope.spawn(|| ask(tables, applied));
+                if is_synced_in_time {
+                    wait_until("the entry is handed to the writer", || tables.shared.applier().unwrap().open.is_none());
+                    node.durable.send_replace(Some(applied.0));
+                }
+                asking.join().unwrap()
+            });
+            seen.push((name, answer.map_err(|error| error.to_string())));
+            let late = TablesError::NotWritten { revision: applied }.to_string();
+            expected.push((name, if is_synced_in_time { Ok(applied) } else { Err(late) }));
+            assert!(tables.fatal().borrow().is_none());
+        }
+    }
+    assert_eq!(seen, expected);
 }
 
 #[test]
@@ -115,7 +155,7 @@ fn child(dir: &std::path::Path) -> ! {
     let mut node = Node::new(|config| {
         config.dir = dir.join("tables");
         config.flush_ops_max = 16;
-        config.flush_interval = std::time::Duration::ZERO;
+        config.flush_interval = Duration::ZERO;
     });
     node.kill();
     node.key = local_key(dir);
@@ -167,7 +207,7 @@ fn a_process_that_is_aborted_loses_nothing_that_the_log_has() {
 fn two_nodes_with_one_log_have_one_digest_whatever_they_flush_when() {
     let mut lazy = Node::new(|_| {});
     let mut eager = Node::new(|config| {
-        config.flush_interval = std::time::Duration::ZERO;
+        config.flush_interval = Duration::ZERO;
         config.flush_ops_max = 2;
     });
     fill(&mut lazy, || {});
