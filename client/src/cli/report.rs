@@ -126,7 +126,11 @@ fn rejected(reject: &Reject, what: &str) -> Failure {
         // What stands behind a colon says what to do, or what there is.
         Reject::Invalid(why) if why.contains(": ") => (Code::Invalid, ""),
         Reject::WrongKind { .. } | Reject::Invalid(_) => (Code::Invalid, "; correct it and repeat the command"),
-        Reject::OverLimit { .. } => (Code::Limit, "; make it smaller and repeat the command"),
+        Reject::OverLimit { .. } => {
+            // What is too long may be the name itself.
+            let message = format!("{}: {reject}; make it smaller and repeat the command", shortened(what));
+            return Failure::new(Code::Limit, message);
+        }
         Reject::SessionExpired | Reject::RequestTooOld { .. } | Reject::RightsChanged { .. } => {
             (Code::FateUnknown, "; check whether it took effect before you repeat it")
         }
@@ -144,8 +148,20 @@ fn rejected(reject: &Reject, what: &str) -> Failure {
     Failure::new(code, format!("{what}: {reject}{next}"))
 }
 
+/// A long text without its middle.
+fn shortened(text: &str) -> String {
+    const END_CHARS: usize = 60;
+    let chars = text.chars().count();
+    if chars <= 2 * END_CHARS {
+        return text.to_owned();
+    }
+    text.chars().take(END_CHARS).chain(['…']).chain(text.chars().skip(chars - END_CHARS)).collect()
+}
+
 #[cfg(test)]
 mod tests {
+    use zyflow_machine::id::RecordId;
+
     use super::*;
 
     #[test]
@@ -154,7 +170,15 @@ mod tests {
         assert_eq!(told("a point is at 7: remove the point"), "the history: a point is at 7: remove the point");
         assert_eq!(told("it is blank"), "the history: it is blank; correct it and repeat the command");
     }
-    use zyflow_machine::id::RecordId;
+
+    #[test]
+    fn a_name_that_is_too_long_is_not_repeated_in_full() {
+        let reject = Reject::OverLimit { what: "bytes of a name".to_owned(), actual: 2000, limit: 256 };
+        let told = |name: &str| rejected(&reject, &format!("project `{name}`")).message;
+        let why = "too many bytes of a name: 2000, and at most 256 are allowed; make it smaller and repeat the command";
+        assert_eq!(told("garden"), format!("project `garden`: {why}"));
+        assert_eq!(told(&"é".repeat(1000)), format!("project `{}…{}`: {why}", "é".repeat(51), "é".repeat(59)));
+    }
 
     #[test]
     fn outcomes_become_exit_codes() {
