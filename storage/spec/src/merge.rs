@@ -141,7 +141,7 @@ impl<'a, I: Copy + Ord + Debug> Merger<'a, I> {
         // A block that the cluster deleted and local edited comes back, and what belongs to it: as the blocks that another writer put
         // back already, else as insertions, so they can fold like such.
         let mut back = Back::new(&base_blocks, local, &ids, &in_current);
-        let revived = revive::revived(base, &back.gone, current);
+        let revived = revive::revived(base, &back.gone, local, &ids, current);
         if !revived.is_empty() {
             for id in ids.iter_mut().flatten() {
                 if let Some(now) = revived.get(id) {

@@ -203,6 +203,15 @@ fn inserts_go_after_the_nearest_surviving_block() {
 }
 
 #[test]
+fn a_line_that_both_added_is_no_deleted_line_that_came_back() {
+    let base = known("- [ ] plan\n- [ ] test the login\n");
+    let added = "- [ ] test the login page\n";
+    let current = reidentified(parse(&format!("{added}- [ ] plan\n")), vec![None, Some(0)], 1000);
+    let local = format!("{added}- [ ] plan\n- [x] test the login\n");
+    assert_eq!(merge3(&base, &parse(&local), &current).text, local);
+}
+
+#[test]
 fn the_text_merge_keeps_ours_in_a_clash() {
     let merge = merge_text("- [ ] write the log", "- [ ] write my log\n- [ ] new\n", "- [x] write a log\n");
     expect![[r#"
