@@ -24,6 +24,7 @@
 mod apply;
 mod backups;
 mod body;
+mod bulk;
 mod cache;
 mod codec;
 mod config;

@@ -7,18 +7,19 @@ use std::fs::OpenOptions;
 use std::io::Write;
 use std::path::Path;
 
-use rusqlite::{Connection, Transaction, TransactionBehavior};
+use rusqlite::{Connection, OptionalExtension, Transaction, TransactionBehavior};
 use zyflow_machine::event::Fact;
-use zyflow_machine::id::SessionId;
+use zyflow_machine::id::{RecordId, SessionId};
 use zyflow_machine::planted::{Bug, is_planted};
 use zyflow_machine::record::{Record, Status};
 
+use super::bulk::BulkInsert;
 use super::codec::Codec;
 use super::error::TablesError;
 use super::forget;
 use super::group::{Group, NewHead};
 use super::recorded::Outline;
-use super::schema::{meta, put_meta, to_sql};
+use super::schema::{from_sql, meta, put_meta, to_sql};
 use super::state::SavedState;
 
 /// Writes a group with its [`Group::heads`]: all of it or nothing.
@@ -86,46 +87,79 @@ pub(crate) fn write_session(
 }
 
 fn append_versions(transaction: &Transaction<'_>, codec: &Codec, group: &Group) -> Result<(), TablesError> {
-    let failed = || TablesError::sqlite("append a version");
-    let mut append = transaction
-        .prepare_cached("INSERT INTO versions (version, id, previous, body) VALUES (?1, ?2, ?3, ?4)")
-        .map_err(failed())?;
+    const APPEND: BulkInsert = BulkInsert {
+        doing: "append a version",
+        into: "versions (version, id, previous, body)",
+        row: "(?, ?, ?, ?)",
+        on_conflict: "",
+    };
     let rows: Vec<_> = group.rows().collect();
-    for (row, body) in rows.iter().zip(codec.seal_rows(&rows)?) {
-        let Outline { version, id, previous, .. } = *row.outline;
-        let previous = previous.map(|previous| to_sql(previous.to_u64()));
-        append.execute((to_sql(version.to_u64()), to_sql(id.to_u64()), previous, body?)).map_err(failed())?;
-    }
-    Ok(())
+    let sealed = rows.iter().zip(codec.seal_rows(&rows)?).map(|(row, body)| Ok((row.outline, body?)));
+    APPEND.execute(transaction, rows.len(), sealed, |statement, first, (row, body)| {
+        statement.raw_bind_parameter(first, to_sql(row.version.to_u64()))?;
+        statement.raw_bind_parameter(first + 1, to_sql(row.id.to_u64()))?;
+        statement.raw_bind_parameter(first + 2, row.previous.map(|previous| to_sql(previous.to_u64())))?;
+        statement.raw_bind_parameter(first + 3, body)
+    })
 }
 
 fn write_heads(transaction: &Transaction<'_>, codec: &Codec, heads: &[NewHead<'_>]) -> Result<(), TablesError> {
-    let failed = || TablesError::sqlite("write the head of a record");
-    let mut update = transaction
-        .prepare_cached("UPDATE head SET live = ?2, status = ?3, version = ?4 WHERE id = ?1")
-        .map_err(failed())?;
+    let mut in_place = Vec::with_capacity(heads.len());
     for head in heads {
-        let Outline { version, id, kind, parent, status, is_live, .. } = *head.newest.outline;
-        let (key, version) = (to_sql(id.to_u64()), to_sql(version.to_u64()));
-        let place = || codec.place(kind, parent, head.newest.front().order);
-        let written = if head.is_new {
-            let parent = to_sql(parent.to_u64());
-            transaction.prepare_cached(INSERT_HEAD).and_then(|mut statement| {
-                statement.execute((key, kind.code(), parent, place(), is_live, status, version))
-            })
-        } else if head.is_moved {
-            transaction
-                .prepare_cached("UPDATE head SET ord = ?2, live = ?3, status = ?4, version = ?5 WHERE id = ?1")
-                .and_then(|mut statement| statement.execute((key, place(), is_live, status, version)))
+        if head.is_new || head.is_moved {
+            place_head(transaction, codec, head)?;
         } else {
-            update.execute((key, is_live, status, version))
-        };
-        if written.map_err(failed())? != 1 {
-            return Err(TablesError::damaged(format!("the head of {id} is missing")));
+            in_place.push(head.newest.outline);
         }
     }
-    Ok(())
+    update_heads(transaction, &in_place)
 }
+
+/// Writes the head of a record that is new or has moved.
+fn place_head(transaction: &Transaction<'_>, codec: &Codec, head: &NewHead<'_>) -> Result<(), TablesError> {
+    let Outline { version, id, kind, parent, status, is_live, .. } = *head.newest.outline;
+    let (key, version) = (to_sql(id.to_u64()), to_sql(version.to_u64()));
+    let place = codec.place(kind, parent, head.newest.front().order);
+    let written = if head.is_new {
+        let parent = to_sql(parent.to_u64());
+        transaction
+            .prepare_cached(INSERT_HEAD)
+            .and_then(|mut statement| statement.execute((key, kind.code(), parent, place, is_live, status, version)))
+    } else {
+        transaction
+            .prepare_cached("UPDATE head SET ord = ?2, live = ?3, status = ?4, version = ?5 WHERE id = ?1")
+            .and_then(|mut statement| statement.execute((key, place, is_live, status, version)))
+    };
+    if written.map_err(TablesError::sqlite(WRITE_HEAD))? == 1 { Ok(()) } else { Err(missing_head(id)) }
+}
+
+/// Writes the heads of records that keep their places. An `UPDATE` takes no list of rows, so it is an upsert. Where a head is missing, that inserts
+/// one of kind 0, which no record has.
+fn update_heads(transaction: &Transaction<'_>, newest: &[&Outline]) -> Result<(), TablesError> {
+    const UPDATE: BulkInsert = BulkInsert {
+        doing: WRITE_HEAD,
+        into: "head (id, live, status, version, kind, parent, ord)",
+        row: "(?, ?, ?, ?, 0, 0, x'')",
+        on_conflict: "ON CONFLICT (id) DO UPDATE SET live = excluded.live, status = excluded.status, version = excluded.version",
+    };
+    UPDATE.execute(transaction, newest.len(), newest.iter().map(Ok), |statement, first, row| {
+        statement.raw_bind_parameter(first, to_sql(row.id.to_u64()))?;
+        statement.raw_bind_parameter(first + 1, row.is_live)?;
+        statement.raw_bind_parameter(first + 2, row.status)?;
+        statement.raw_bind_parameter(first + 3, to_sql(row.version.to_u64()))
+    })?;
+    let inserted = transaction
+        .prepare_cached("SELECT id FROM head WHERE kind = 0")
+        .and_then(|mut statement| statement.query_row([], |row| row.get(0)).optional())
+        .map_err(TablesError::sqlite(WRITE_HEAD))?;
+    inserted.map_or(Ok(()), |id| Err(missing_head(RecordId::from_u64(from_sql(id)?))))
+}
+
+fn missing_head(id: RecordId) -> TablesError {
+    TablesError::damaged(format!("the head of {id} is missing"))
+}
+
+const WRITE_HEAD: &str = "write the head of a record";
 
 /// Also what a snapshot's installation does.
 pub(crate) const INSERT_HEAD: &str =

@@ -42,7 +42,9 @@ pub(super) fn pack(bodies: &mut Vec<u8>, start: usize, lies: &Lies) {
 /// Where the bytes around the middle of the fact begin in the record and in the fact, and how many they are.
 fn shared(record: &[u8], fact: &[u8]) -> Option<(usize, usize, usize)> {
     let middle = fact.len().checked_sub(LEFT_OUT_MIN)? / 2;
-    let found = memchr::memmem::find(record, &fact[middle..middle + LEFT_OUT_MIN])?;
+    let sought = &fact[middle..middle + LEFT_OUT_MIN];
+    // `memmem` takes longer to prepare a search than this takes for a usual record.
+    let found = memchr::memchr_iter(sought[0], record).find(|at| record[*at..].starts_with(sought))?;
     let is_same = |(one, other): &(&[u8; STEP], &[u8; STEP])| one == other;
     let (one, other) = (record[..found].as_rchunks().1, fact[..middle].as_rchunks().1);
     let before = STEP * one.iter().rev().zip(other.iter().rev()).take_while(is_same).count();

@@ -74,6 +74,32 @@ fn a_row_that_does_not_open_stops_the_tables_and_is_built_anew() {
     assert_eq!(node.assert_digests_equal(), before);
 }
 
+/// Of 40 heads, the first 32 are written by one statement and the others one by one.
+#[test]
+fn a_head_that_is_missing_is_named_and_nothing_of_the_transaction_stays() {
+    for missing in [7, 37] {
+        let mut node = Node::new(|_| {});
+        let (_, _, tasks) = populate(&mut node, 40);
+        node.tables().flush().unwrap();
+        for task in &tasks {
+            node.run(note(*task, "first"));
+        }
+        let connection = rusqlite::Connection::open(node.database()).unwrap();
+        let row = i64::try_from(tasks[missing].to_u64()).unwrap();
+        connection.execute("DELETE FROM head WHERE id = ?1", [row]).unwrap();
+        let sum = "SELECT (SELECT sum(version) FROM head) + (SELECT count(*) FROM versions)";
+        let sum = || connection.query_row(sum, [], |row| row.get::<_, i64>(0)).unwrap();
+        let before = sum();
+        assert!(node.tables().flush().is_err());
+        assert_eq!(sum(), before);
+        connection.close().unwrap();
+        assert_eq!(node.reopen().unwrap(), node.log.len());
+        let reason = node.tables().rebuilt().unwrap();
+        assert!(reason.contains(&format!("the head of {} is missing", tasks[missing])), "{reason}");
+        node.assert_digests_equal();
+    }
+}
+
 #[test]
 fn a_database_that_is_gone_is_built_anew() {
     let mut node = filled();
