@@ -206,6 +206,11 @@ pub(crate) fn encode<T: Serialize>(version: u16, value: &T) -> Vec<u8> {
 
 fn append<T: Serialize>(bytes: &mut Vec<u8>, version: u16, value: &T) {
     bytes.extend_from_slice(&version.to_be_bytes());
+    append_value(bytes, value);
+}
+
+/// Appends a part of a format, so without a version.
+pub(crate) fn append_value<T: Serialize>(bytes: &mut Vec<u8>, value: &T) {
     postcard::serialize_with_flavor(value, Appended(bytes))
         .expect("invariant: memory is the only sink and every length is known");
 }

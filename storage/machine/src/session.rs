@@ -9,14 +9,16 @@
 //! replicated state: they change only while applying, expire by revision and not by a clock, and are part of the digest through a chained
 //! hash of everything they were told. Not here: who may open one, and retrying.
 
+mod outcomes;
+
 use crate::digest::Digest;
 use crate::format::{self, FormatError, SESSION_FORMAT};
 use crate::id::{RequestId, Revision, SessionId};
 use crate::limits::{SESSION_BYTES_MAX, SESSION_IDLE_REVISIONS, SESSION_WINDOW, SESSIONS_MAX};
 use crate::outcome::{Outcome, Reject};
-use serde::{Deserialize, Serialize, Serializer};
-use smallvec::SmallVec;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use outcomes::Outcomes;
+use serde::{Deserialize, Serialize};
+use std::collections::{BTreeMap, BTreeSet};
 
 const WHAT: &str = "session";
 
@@ -35,7 +37,7 @@ pub(crate) enum Seen {
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Sessions {
     live: BTreeMap<SessionId, Session>,
-    /// Least recently used first.
+    /// Each one by [`Session::queued`]. A use doesn't move it: that is made up for when it comes first, see [`Sessions::close_first_if_idle`].
     by_use: BTreeSet<(Revision, SessionId)>,
     /// Changed since [`Sessions::take_dirty`].
     dirty: BTreeSet<SessionId>,
@@ -65,21 +67,19 @@ impl Sessions {
 
     /// Opens a session; past [`SESSIONS_MAX`] the one that was idle longest makes room.
     pub(crate) fn open(&mut self, id: SessionId, revision: Revision) {
-        while self.live.len() >= SESSIONS_MAX
-            && let Some(&(_, idle)) = self.by_use.first()
-        {
-            self.close(idle);
+        while self.live.len() >= SESSIONS_MAX {
+            self.close_first_if_idle();
         }
         self.unsettled.push(id);
         self.by_use.insert((revision, id));
         self.dirty.insert(id);
-        self.live.insert(id, Session { last_used: revision, ..Session::default() });
+        self.live.insert(id, Session { last_used: revision, queued: revision, is_dirty: true, ..Session::default() });
     }
 
     /// Forgets a session.
     pub(crate) fn close(&mut self, id: SessionId) {
         if let Some(session) = self.live.remove(&id) {
-            self.by_use.remove(&(session.last_used, id));
+            self.by_use.remove(&(session.queued, id));
             self.digest = self.digest.remove(session.summand.unwrap_or_default());
             self.dirty.insert(id);
         }
@@ -87,10 +87,23 @@ impl Sessions {
 
     /// Forgets the sessions that were idle for [`SESSION_IDLE_REVISIONS`] at `revision`.
     pub(crate) fn sweep(&mut self, revision: Revision) {
-        while let Some(&(last_used, id)) = self.by_use.first()
-            && last_used.0.saturating_add(SESSION_IDLE_REVISIONS) < revision.0
+        while let Some(&(queued, _)) = self.by_use.first()
+            && queued.0.saturating_add(SESSION_IDLE_REVISIONS) < revision.0
         {
-            self.close(id);
+            self.close_first_if_idle();
+        }
+    }
+
+    /// Closes the first session of the queue, or moves it back if it was used meanwhile. No session was last used before it was queued, so only
+    /// the one that was idle longest is ever closed, also on a node that has made its queue anew at a start.
+    fn close_first_if_idle(&mut self) {
+        let (queued, id) = self.by_use.pop_first().expect("invariant: every live session is queued");
+        match self.live.get_mut(&id).filter(|session| session.last_used != queued) {
+            Some(used) => {
+                used.queued = used.last_used;
+                self.by_use.insert((used.queued, id));
+            }
+            None => self.close(id),
         }
     }
 
@@ -113,7 +126,11 @@ impl Sessions {
     /// Every session that changed since the last call, with its bytes; `None` = closed or expired: delete it.
     pub(crate) fn take_dirty(&mut self) -> Vec<(SessionId, Option<Vec<u8>>)> {
         let dirty = std::mem::take(&mut self.dirty);
-        dirty.into_iter().map(|id| (id, self.live.get(&id).map(Session::save))).collect()
+        let save = |session: &mut Session| {
+            session.is_dirty = false;
+            session.save()
+        };
+        dirty.into_iter().map(|id| (id, self.live.get_mut(&id).map(save))).collect()
     }
 
     /// Every session with its bytes.
@@ -126,7 +143,7 @@ impl Sessions {
         for (id, bytes) in saved {
             let session = Session::restore(&bytes)?;
             sessions.unsettled.push(id);
-            sessions.by_use.insert((session.last_used, id));
+            sessions.by_use.insert((session.queued, id));
             if sessions.live.insert(id, session).is_some() {
                 return Err(FormatError::Inconsistent { what: WHAT, why: "it is there twice" });
             }
@@ -135,20 +152,18 @@ impl Sessions {
         Ok(sessions)
     }
 
-    /// Lets `step` change a session and keeps index, digest and dirt in step with it.
+    /// Lets `step` change a session and notes that it has to be hashed and saved again.
     fn change<T>(&mut self, id: SessionId, revision: Revision, step: impl FnOnce(&mut Session) -> T) -> Option<T> {
         let session = self.live.get_mut(&id)?;
         let result = step(session);
-        if session.last_used != revision {
-            self.by_use.remove(&(session.last_used, id));
-            self.by_use.insert((revision, id));
-            session.last_used = revision;
-        }
+        session.last_used = revision;
         if let Some(summand) = session.summand.take() {
             self.digest = self.digest.remove(summand);
             self.unsettled.push(id);
         }
-        self.dirty.insert(id);
+        if !std::mem::replace(&mut session.is_dirty, true) {
+            self.dirty.insert(id);
+        }
         Some(result)
     }
 }
@@ -161,57 +176,47 @@ pub fn digest_of_saved(id: SessionId, bytes: &[u8]) -> Result<Digest, FormatErro
     Session::restore(bytes).map(|session| session.hash(id))
 }
 
-/// An encoded outcome. The usual one has under ten bytes.
-type Encoded = SmallVec<[u8; 16]>;
-
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 struct Session {
     last_used: Revision,
+    /// Its last use when it got its place in [`Sessions::by_use`]. Nodes may differ in this.
+    queued: Revision,
+    /// Whether it is in [`Sessions::dirty`].
+    is_dirty: bool,
     /// The largest number seen.
     highest: u64,
     /// Numbers up to this one are forgotten.
     floor: u64,
     /// Hash of everything the session was told.
     chain: [u8; 32],
-    /// In the order of their numbers, which are all in `floor + 1 ..= highest`.
-    outcomes: VecDeque<(u64, Encoded)>,
+    /// Their numbers are all in `floor + 1 ..= highest`.
+    outcomes: Outcomes,
     /// Sum of their lengths.
     bytes: usize,
     /// What it adds to the digest; `None` = it is unsettled.
     summand: Option<Digest>,
 }
 
-/// What is stored of a session; an encoded outcome is borrowed to be written and owned once it is read.
+/// What is stored of a session. It is read with the list of its outcomes, and written with their count, which [`Outcomes::saved`] follows.
 #[derive(Serialize, Deserialize)]
-struct Saved<B> {
+struct Saved<O> {
     last_used: Revision,
     highest: u64,
     floor: u64,
     chain: [u8; 32],
-    outcomes: Vec<(u64, B)>,
-}
-
-/// Bytes that are written at once: as a sequence of numbers they would be the same bytes, many times slower.
-struct Bytes<'b>(&'b [u8]);
-
-impl Serialize for Bytes<'_> {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(self.0)
-    }
+    outcomes: O,
 }
 
 impl Session {
-    /// Where the outcome of this number stands, or would.
-    fn place_of(&self, seq: u64) -> usize {
-        if seq > self.highest { self.outcomes.len() } else { self.outcomes.partition_point(|(other, _)| *other < seq) }
-    }
-
     fn look_up(&self, seq: u64) -> Seen {
         if seq <= self.floor {
             return Seen::Refused(Reject::RequestTooOld { seq, window: SESSION_WINDOW });
         }
-        match self.outcomes.get(self.place_of(seq)).filter(|(found, _)| *found == seq) {
-            Some((_, bytes)) => {
+        if seq > self.highest {
+            return Seen::Never;
+        }
+        match self.outcomes.get(seq) {
+            Some(bytes) => {
                 Seen::Before(format::decode_outcome(bytes).expect("invariant: encoded here or checked by restore"))
             }
             None => Seen::Never,
@@ -224,18 +229,19 @@ impl Session {
         hasher.update(&self.chain).update(&revision.0.to_be_bytes()).update(&seq.to_be_bytes()).update(&bytes);
         self.chain = *hasher.finalize().as_bytes();
         self.bytes += bytes.len();
-        let place = self.place_of(seq);
-        match self.outcomes.get_mut(place).filter(|(found, _)| *found == seq) {
-            Some((_, known)) => *known = Encoded::from_slice(&bytes),
-            None => self.outcomes.insert(place, (seq, Encoded::from_slice(&bytes))),
+        if seq > self.highest {
+            self.outcomes.push(seq, &bytes);
+        } else {
+            self.outcomes.insert(seq, &bytes);
         }
         self.highest = self.highest.max(seq);
         self.floor = self.floor.max(self.highest.saturating_sub(SESSION_WINDOW));
-        while let Some((seq, bytes)) = self.outcomes.pop_front_if(|(oldest, _)| {
-            *oldest <= self.floor || (self.bytes > SESSION_BYTES_MAX && *oldest < self.highest)
-        }) {
+        while let Some((seq, bytes)) = self
+            .outcomes
+            .pop_oldest_if(|oldest| oldest <= self.floor || (self.bytes > SESSION_BYTES_MAX && oldest < self.highest))
+        {
             self.floor = self.floor.max(seq);
-            self.bytes -= bytes.len();
+            self.bytes -= bytes;
         }
     }
 
@@ -250,14 +256,14 @@ impl Session {
     }
 
     fn save(&self) -> Vec<u8> {
-        let outcomes = self.outcomes.iter().map(|(seq, bytes)| (*seq, Bytes(bytes))).collect();
+        let outcomes = self.outcomes.len();
         let saved =
             Saved { last_used: self.last_used, highest: self.highest, floor: self.floor, chain: self.chain, outcomes };
-        format::encode(SESSION_FORMAT, &saved)
+        [&format::encode(SESSION_FORMAT, &saved), self.outcomes.saved()].concat()
     }
 
     fn restore(bytes: &[u8]) -> Result<Self, FormatError> {
-        let saved: Saved<Vec<u8>> = format::decode(WHAT, SESSION_FORMAT, bytes)?;
+        let saved: Saved<Vec<(u64, Vec<u8>)>> = format::decode(WHAT, SESSION_FORMAT, bytes)?;
         let is_ascending = saved.outcomes.is_sorted_by(|(low, _), (high, _)| low < high);
         let is_inside = |seq: u64| saved.floor < seq && seq <= saved.highest;
         if !is_ascending || !saved.outcomes.iter().all(|(seq, _)| is_inside(*seq)) {
@@ -267,13 +273,19 @@ impl Session {
             });
         }
         saved.outcomes.iter().try_for_each(|(_, bytes)| format::decode_outcome(bytes).map(drop))?;
+        let mut outcomes = Outcomes::default();
+        for (seq, bytes) in &saved.outcomes {
+            outcomes.push(*seq, bytes);
+        }
         Ok(Self {
             last_used: saved.last_used,
+            queued: saved.last_used,
+            is_dirty: false,
             highest: saved.highest,
             floor: saved.floor,
             chain: saved.chain,
             bytes: saved.outcomes.iter().map(|(_, bytes)| bytes.len()).sum(),
-            outcomes: saved.outcomes.iter().map(|(seq, bytes)| (*seq, Encoded::from_slice(bytes))).collect(),
+            outcomes,
             summand: None,
         })
     }

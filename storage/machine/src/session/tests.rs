@@ -75,6 +75,36 @@ fn one_session_too_many_closes_the_one_idle_longest() {
 }
 
 #[test]
+fn sessions_expire_by_their_last_use_with_and_without_a_restart() {
+    let mut sessions = Sessions::default();
+    let ids = [0, 1, 2].map(|ordinal| session(1, ordinal));
+    for id in ids {
+        sessions.open(id, Revision(1));
+    }
+    ask(&mut sessions, ids[1], 1, 2);
+    ask(&mut sessions, ids[0], 1, 3);
+    let mut restarted = Sessions::restore(sessions.save()).unwrap();
+    for (revision, left) in [(1, 3), (2, 2), (3, 1), (4, 0)] {
+        for node in [&mut sessions, &mut restarted] {
+            node.sweep(Revision(revision + SESSION_IDLE_REVISIONS));
+            assert_eq!(node.live.keys().copied().collect::<Vec<_>>(), ids[..left], "at {revision}");
+            assert_eq!(node.by_use.len(), left);
+        }
+    }
+}
+
+#[test]
+fn a_session_is_saved_again_after_each_use() {
+    let (mut sessions, id) = (Sessions::default(), session(1, 0));
+    sessions.open(id, Revision(1));
+    for seq in 1..=3 {
+        answer(&mut sessions, id, seq, seq + 1, 0);
+        assert_eq!(sessions.take_dirty(), [(id, Some(sessions.live[&id].save()))]);
+        assert_eq!(sessions.take_dirty(), []);
+    }
+}
+
+#[test]
 fn closing_everything_leaves_no_trace_in_the_digest() {
     let mut sessions = Sessions::default();
     for ordinal in 0..3 {
