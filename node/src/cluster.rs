@@ -84,7 +84,7 @@ impl Cluster for NodeCluster {
         let span = Proposal::begin(&command.body, Parent::default());
         let outcome = match &self.owner {
             Some(owner) => {
-                self.rights.propose_as_signed(owner, command, deadline).await.map_err(|error| error.to_string())
+                self.rights.propose_as_signed(owner, &command, deadline).await.map_err(|error| error.to_string())
             }
             None => self.consensus.propose(command, deadline).await.map_err(|error| error.to_string()),
         };
@@ -188,8 +188,8 @@ impl Cluster for NodeCluster {
         self.tables.applied()
     }
 
-    fn edited(&self) -> Option<watch::Receiver<()>> {
-        Some(self.tables.edited())
+    fn edited(&self, project: &str) -> Option<watch::Receiver<()>> {
+        Some(self.tables.edited(project))
     }
 
     fn touched(&self, since: Revision) -> Touched {

@@ -273,8 +273,8 @@ impl Consensus {
         {
             return Err(overloaded);
         }
-        match timeout_at(deadline, self.inner.proposals.send(Proposal { command, ticket })).await {
-            Ok(Ok(())) => {}
+        match timeout_at(deadline, self.inner.proposals.reserve()).await {
+            Ok(Ok(place)) => place.send(Proposal { command, ticket }),
             Ok(Err(_closed)) => return Err(self.stopping(Fate::Nothing)),
             Err(_elapsed) => {
                 use crate::network::wire::len_u64;

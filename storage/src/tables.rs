@@ -30,6 +30,7 @@ mod codec;
 mod config;
 mod database;
 mod digest;
+mod edits;
 mod entry;
 mod error;
 mod flush;
@@ -184,10 +185,10 @@ impl Tables {
         self.shared.applied.subscribe()
     }
 
-    /// Is told when something is applied that changes more than the runtime state of tasks.
+    /// Is told when something is applied that may change the files of the project with this name.
     #[must_use]
-    pub fn edited(&self) -> watch::Receiver<()> {
-        self.shared.edited.subscribe()
+    pub fn edited(&self, project: &str) -> watch::Receiver<()> {
+        self.shared.edits.subscribe(project)
     }
 
     /// Moves when entries are in SQLite.

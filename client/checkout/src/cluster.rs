@@ -109,8 +109,9 @@ pub trait Cluster: Send + Sync + 'static {
     /// The newest revision applied here; moves when anything is applied.
     fn applied(&self) -> watch::Receiver<Revision>;
 
-    /// Is told after [`Cluster::applied`] has moved by something that may change a file; the rest is looked at less often. `None` = anything may.
-    fn edited(&self) -> Option<watch::Receiver<()>> {
+    /// Is told after [`Cluster::applied`] has moved by something that may change a file of the project with this name; the rest is looked at less often.
+    /// `None` = anything may.
+    fn edited(&self, _project: &str) -> Option<watch::Receiver<()>> {
         None
     }
 

@@ -70,7 +70,7 @@ impl Rights {
     pub(crate) async fn propose(
         &self,
         asker: &Asker,
-        command: Command,
+        command: &Command,
         deadline: Instant,
     ) -> Result<Outcome, ApiError> {
         self.decide(asker, command, deadline, |given, looked| signed(given, &looked.asker.signature())).await
@@ -84,7 +84,7 @@ impl Rights {
         let body = Body::SetRights { name, change };
         let author = Author { name: String::new(), clock_ms: wall_clock_ms() };
         let deadline = Instant::now() + CHANGE_MAX;
-        match self.propose(asker, Command { request: None, author, body }, deadline).await? {
+        match self.propose(asker, &Command { request: None, author, body }, deadline).await? {
             Outcome::Accepted { revision, .. } => Ok(revision),
             Outcome::Rejected(reject) => Err(ApiError::new(ErrorCode::Invalid, reject.to_string())),
             other @ (Outcome::Stale { .. } | Outcome::Duplicate(_)) => {
@@ -100,7 +100,7 @@ impl Rights {
     pub(crate) async fn propose_as_signed(
         &self,
         asker: &Asker,
-        command: Command,
+        command: &Command,
         deadline: Instant,
     ) -> Result<Outcome, ApiError> {
         self.decide(asker, command, deadline, |given, _| given.to_owned()).await
@@ -109,7 +109,7 @@ impl Rights {
     async fn decide(
         &self,
         asker: &Asker,
-        command: Command,
+        command: &Command,
         deadline: Instant,
         sign: impl Fn(&str, &Looked) -> String,
     ) -> Result<Outcome, ApiError> {

@@ -93,7 +93,7 @@ impl ProposeService {
         let RequestId { session, seq } = last.request;
         let request = Some(RequestId { session, seq: seq + 1 });
         let command = Command { request, author: last.author, body: Body::CloseSession };
-        if let Err(error) = self.rights.propose(&sender, command, Instant::now() + TIMEOUT_DEFAULT).await {
+        if let Err(error) = self.rights.propose(&sender, &command, Instant::now() + TIMEOUT_DEFAULT).await {
             debug!(session = %session.0, %error, "a session wasn't closed");
         }
     }
@@ -116,7 +116,7 @@ impl ProposeService {
             }
         }
         let span = Proposal::begin(&call.command.body, self.parent);
-        let outcome = self.rights.propose(sender, call.command, deadline).await;
+        let outcome = self.rights.propose(sender, &call.command, deadline).await;
         span.end(outcome.as_ref().ok());
         outcome
     }
@@ -166,10 +166,10 @@ struct Last {
 
 impl Last {
     fn of(request: &ProposeRequest) -> Option<Self> {
+        let id = request.request_id.filter(|_| request.last)?.try_into().ok()?;
         let wait = patience(request);
         let author = request.author.clone().unwrap_or_default().into();
-        let request = request.request_id.filter(|_| request.last)?.try_into().ok()?;
-        Some(Self { request, author, until: Instant::now() + wait * ASKED_AGAIN })
+        Some(Self { request: id, author, until: Instant::now() + wait * ASKED_AGAIN })
     }
 }
 

@@ -68,14 +68,11 @@ impl Shared {
         self.publish(&change)?;
         self.say_rights(applier.machine.rights());
         self.enqueue(&mut applier, &change);
-        let is_edit = change.outlines().iter().any(|row| !row.is_runtime_only);
         // The change before the revision: whoever sees the revision move must find the change that moved it. Fails only where
         // nobody listens.
-        drop(self.changes.send(change));
+        drop(self.changes.send(Arc::clone(&change)));
         self.applied.send_replace(revision);
-        if is_edit {
-            self.edited.send_replace(());
-        }
+        self.edits.tell(&change, &TablesView::newest(self, Lane::Apply)?)?;
         Ok(outcomes)
     }
 

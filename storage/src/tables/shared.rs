@@ -13,6 +13,7 @@ use zyflow_machine::id::Revision;
 use super::codec::Codec;
 use super::config::TablesConfig;
 use super::database::{Database, chain, mark_damaged};
+use super::edits::Edits;
 use super::entry::Position;
 use super::error::TablesError;
 use super::forget::Forgetting;
@@ -54,7 +55,7 @@ pub(crate) struct Shared {
     /// Tells the writer that there is a group to close, or one that is closed.
     pub(crate) wake: Notify,
     pub(crate) applied: watch::Sender<Revision>,
-    pub(crate) edited: watch::Sender<()>,
+    pub(crate) edits: Edits,
     pub(crate) flushed: watch::Sender<Revision>,
     pub(crate) changes: broadcast::Sender<Arc<Recorded>>,
     fatal: watch::Sender<Option<Arc<TablesError>>>,
@@ -99,7 +100,7 @@ impl Shared {
             is_rewritten: AtomicBool::new(database.forgetting.is_empty()),
             wake: Notify::new(),
             applied: watch::Sender::new(revision),
-            edited: watch::Sender::new(()),
+            edits: Edits::default(),
             flushed: watch::Sender::new(revision),
             changes: broadcast::Sender::new(SUBSCRIBER_LAG_MAX),
             fatal: watch::Sender::new(None),

@@ -331,7 +331,7 @@ impl Writer {
         self.rewriting = Rewriting::of(database.forgetting);
         self.shared.generation.store(database.generation, Ordering::Relaxed);
         self.shared.applied.send_replace(revision);
-        self.shared.edited.send_replace(());
+        self.shared.edits.tell_all();
         self.shared.flushed.send_replace(revision);
         self.shared.room.notify_all();
         database::remove_others(&self.shared.config.dir, Some(database.generation))

@@ -9,7 +9,7 @@ use zyflow_machine::id::Revision;
 /// The least time between two looks, so that a thousand edits in a second cost two hundred.
 const EDITS_GAP: Duration = Duration::from_millis(5);
 
-/// The same while only notes, claims and the like are written, which change no file, and while no file waits for a revision.
+/// The same while no file waits for a revision, and what is written changes none: notes, claims and the like, and edits in other projects.
 const RUNTIME_GAP: Duration = Duration::from_millis(40);
 
 /// See the module.

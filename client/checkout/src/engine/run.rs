@@ -56,7 +56,7 @@ impl<C: Cluster> Engine<C> {
     ) -> Result<Self, Error> {
         let root = Root::open(&config.root).map_err(|source| Error::Root { root: config.root.clone(), source })?;
         let claim = Claim::new(&config.root)?;
-        let applied = Applied::new(cluster.applied(), cluster.edited());
+        let applied = Applied::new(cluster.applied(), cluster.edited(&config.project));
         let asked = *wishes.borrow();
         let parts = open_parts(&config, root, wishes.clone(), seams)?;
         Ok(Self {
