@@ -6,7 +6,7 @@
 //! state; a node answers it from memory and SQLite, a test from a `BTreeMap`. [`machine`] applies batches: decide over a
 //! view, [`evolve`] into row changes, sessions for exactly-once, cluster time, digest.
 //!
-//! Beside them: [`order_key`] places blocks between blocks, [`digest`] sums up the state, [`encoded`] holds the bytes that it hashes, [`signature`] names who did something, [`mod@format`] gives everything that is
+//! Beside them: [`order_key`] places blocks between blocks, [`digest`] sums up the state, [`rows`] takes what an entry makes, [`signature`] names who did something, [`mod@format`] gives everything that is
 //! stored its bytes, [`forget`] takes a text out of what there is, [`level`] says since when a rule holds, [`limits`] names what is refused as too much, [`map_view`] is the state of tests, and [`planted`] are bugs that tests of tests need.
 //!
 //! This crate does no IO, reads no clock, draws no randomness and knows no text algorithm: the proposer merges, the machine
@@ -16,7 +16,6 @@
 pub mod command;
 mod decide;
 pub mod digest;
-pub mod encoded;
 pub mod event;
 pub mod evolve;
 pub mod forget;
@@ -30,6 +29,7 @@ pub mod order_key;
 pub mod outcome;
 pub mod planted;
 pub mod record;
+pub mod rows;
 mod scratch;
 pub mod session;
 pub mod signature;

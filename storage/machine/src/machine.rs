@@ -14,7 +14,6 @@
 use crate::command::{Batch, Body, Command};
 use crate::decide::{Cause, Halt, ROLLBACK_NOT_FIRST, decide};
 use crate::digest::Digest;
-use crate::encoded::EncodedRecords;
 use crate::event::{Provenance, RowChange};
 use crate::format::{self, FormatError, HEADER_FORMAT, LEVEL_FORMAT};
 use crate::id::{ClusterTime, REVISION_MAX, RecordId, Revision, SessionId};
@@ -23,6 +22,7 @@ use crate::limits::{self, check};
 use crate::outcome::{Outcome, Reject};
 use crate::planted::{Bug, is_planted};
 use crate::record::Kind;
+use crate::rows::Rows;
 use crate::scratch::{OUT_OF_ORDINALS, Scratch};
 use crate::session::{Seen, Sessions};
 use crate::view::View;
@@ -50,8 +50,6 @@ pub struct Effects {
     pub outcomes: Vec<Outcome>,
     /// The versions that were made, in version order, each with who and when.
     pub rows: Vec<(RowChange, Arc<Provenance>)>,
-    /// The record of each of them, encoded.
-    pub records: EncodedRecords,
 }
 
 /// The machine without its sessions, as it is stored.
@@ -144,11 +142,30 @@ impl Machine {
     /// # Panics
     /// Where `revision` isn't after the last one, or an earlier call failed.
     pub fn apply<V: View>(&mut self, view: &V, revision: Revision, batch: &Batch) -> Result<Effects, V::Error> {
+        let mut rows = Vec::new();
+        let outcomes = self.apply_into(view, revision, batch, &mut rows)?;
+        Ok(Effects { outcomes, rows })
+    }
+
+    /// The same as [`Machine::apply`], but each row goes to `rows`, which must be empty, as soon as it is made. Gives an outcome for each command.
+    ///
+    /// # Errors
+    /// As [`Machine::apply`].
+    ///
+    /// # Panics
+    /// As [`Machine::apply`].
+    pub fn apply_into<V: View>(
+        &mut self,
+        view: &V,
+        revision: Revision,
+        batch: &Batch,
+        rows: &mut dyn Rows,
+    ) -> Result<Vec<Outcome>, V::Error> {
         self.check_order(revision);
         self.is_torn = true;
         self.sessions.sweep(revision);
         self.time = self.time.max(batch.stamped);
-        let mut scratch = Scratch::new(view, revision, batch.commands.len());
+        let mut scratch = Scratch::new(view, revision, rows);
         let mut outcomes = Vec::with_capacity(batch.commands.len());
         for (index, command) in batch.commands.iter().enumerate() {
             let outcome = match check("commands of one entry", index + 1, limits::COMMANDS_PER_BATCH_MAX) {
@@ -157,11 +174,10 @@ impl Machine {
             };
             outcomes.push(outcome);
         }
-        let (rows, records) = scratch.finish();
         self.sessions.settle();
         self.revision = revision;
         self.is_torn = false;
-        Ok(Effects { outcomes, rows, records })
+        Ok(outcomes)
     }
 
     fn check_order(&self, revision: Revision) {
@@ -186,6 +202,7 @@ impl Machine {
         } else {
             (None, &command.body)
         };
+        scratch.begin(Provenance { author: command.author.clone(), time: self.time, request: command.request });
         let performed = match seen.filter(|seen| *seen < self.rights) {
             Some(seen) => Err(Reject::RightsChanged { seen, changed: self.rights }.into()),
             None => self.perform(scratch, command, body),
@@ -199,13 +216,12 @@ impl Machine {
             if body.forgets().is_some() {
                 self.forgotten = revision;
             }
-            let provenance = Provenance { author: command.author.clone(), time: self.time, request: command.request };
             if scratch.has_changed(Kind::Principal) {
                 self.rights = revision;
             }
-            self.rows = self.rows.add(scratch.commit(provenance));
+            self.rows = self.rows.add(scratch.commit());
         } else {
-            scratch.undo();
+            scratch.undo()?;
         }
         if let Some(request) = command.request
             && !is_for_another_entry(&outcome)

@@ -8,17 +8,18 @@
 //! ```
 //!
 //! Invariants: `places`, once it is asked for, holds exactly the address of every record in `latest`; a refused command leaves no row and no ordinal;
-//! `records` has one for each of `rows`.
+//! `made` has one for each of `rows`.
 
 use crate::decide::{Decided, Halt};
 use crate::digest::Digest;
-use crate::encoded::EncodedRecords;
-use crate::event::{Event, Fact, Provenance, RowChange};
+use crate::event::{Event, Fact, Provenance};
 use crate::evolve::evolve;
+use crate::format;
 use crate::id::{EventId, ORDINALS_MAX, RecordId, Revision};
 use crate::order_key::fold;
 use crate::outcome::Reject;
 use crate::record::Kind;
+use crate::rows::{NewRow, Rows};
 use crate::view::{Changed, Stored, View};
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -29,18 +30,32 @@ use std::sync::Arc;
 type Standing = (Vec<u8>, RecordId);
 type Address = (Kind, RecordId, Vec<u8>, RecordId);
 
-fn address(id: RecordId, stored: &Stored) -> Address {
-    (stored.kind, stored.parent, stored.order.clone(), id)
-}
-
-/// A row whose record is still shared with the [`Scratch`] that made it.
+/// What is needed of a row without fetching it from [`Rows`].
 struct Made {
     id: RecordId,
-    stored: Arc<Stored>,
-    previous: Option<EventId>,
-    fact: Fact,
-    /// The record when the command began, until that ends.
-    before: Option<Arc<Stored>>,
+    version: EventId,
+    kind: Kind,
+    parent: RecordId,
+    is_live: bool,
+    summand: Digest,
+    before: Before,
+}
+
+/// Where to find a record as it was when a command began.
+#[derive(Clone, Copy)]
+enum Before {
+    /// The command has created it.
+    Nowhere,
+    /// In the row of an earlier command.
+    Row(usize),
+    View,
+}
+
+/// The newest version of a touched record.
+enum Latest {
+    Row(usize),
+    /// The view's, put back by a command that was refused.
+    Undone(Arc<Stored>),
 }
 
 /// A view that can be written to, one command at a time.
@@ -49,14 +64,18 @@ pub(crate) struct Scratch<'v, V: View> {
     revision: Revision,
     ordinal: u32,
     ordinal_at_start: u32,
+    rows: &'v mut dyn Rows,
     /// In version order.
-    rows: Vec<Made>,
-    records: EncodedRecords,
-    /// One for each row of the commands before this one.
-    provenances: Vec<Arc<Provenance>>,
+    made: Vec<Made>,
+    /// How many of them the commands before this one have made.
+    committed: usize,
+    /// Of this command.
+    provenance: Option<Arc<Provenance>>,
+    /// Reused for each record.
+    encoded: Vec<u8>,
     /// What this command adds to the digest.
     added: Digest,
-    latest: BTreeMap<RecordId, Arc<Stored>>,
+    latest: BTreeMap<RecordId, Latest>,
     places: OnceCell<BTreeSet<Address>>,
     /// The projects and changes that were read from the view: each new status asks for both.
     parents: RefCell<BTreeMap<RecordId, Arc<Stored>>>,
@@ -65,16 +84,18 @@ pub(crate) struct Scratch<'v, V: View> {
 }
 
 impl<'v, V: View> Scratch<'v, V> {
-    /// With room for so many rows.
-    pub(crate) fn new(view: &'v V, revision: Revision, rows: usize) -> Self {
+    /// One that puts what is made into `rows`, which are empty.
+    pub(crate) fn new(view: &'v V, revision: Revision, rows: &'v mut dyn Rows) -> Self {
         Self {
             view,
             revision,
             ordinal: 0,
             ordinal_at_start: 0,
-            rows: Vec::with_capacity(rows),
-            records: EncodedRecords::default(),
-            provenances: Vec::with_capacity(rows),
+            rows,
+            made: Vec::new(),
+            committed: 0,
+            provenance: None,
+            encoded: Vec::new(),
             added: Digest::ZERO,
             latest: BTreeMap::new(),
             places: OnceCell::new(),
@@ -90,38 +111,39 @@ impl<'v, V: View> Scratch<'v, V> {
 
     /// Whether the command has changed a record of this kind.
     pub(crate) fn has_changed(&self, kind: Kind) -> bool {
-        self.rows[self.provenances.len()..].iter().any(|made| made.stored.kind == kind)
+        self.made[self.committed..].iter().any(|made| made.kind == kind)
     }
 
-    /// Keeps what the command did and begins the next one; returns what it adds to the digest.
-    pub(crate) fn commit(&mut self, provenance: Provenance) -> Digest {
-        for made in &mut self.rows[self.provenances.len()..] {
-            made.before = None;
-        }
-        self.provenances.resize(self.rows.len(), Arc::new(provenance));
+    /// Begins a command, which [`Scratch::commit`] or [`Scratch::undo`] ends.
+    pub(crate) fn begin(&mut self, provenance: Provenance) {
+        self.provenance = Some(Arc::new(provenance));
+    }
+
+    /// Keeps what the command did; returns what it adds to the digest.
+    pub(crate) fn commit(&mut self) -> Digest {
+        self.provenance = None;
+        self.committed = self.made.len();
         self.ordinal_at_start = self.ordinal;
         std::mem::take(&mut self.added)
     }
 
     /// Undoes the command.
-    pub(crate) fn undo(&mut self) {
-        for made in self.rows.split_off(self.provenances.len()) {
-            self.set(made.id, made.before);
+    pub(crate) fn undo(&mut self) -> Result<(), V::Error> {
+        for at in self.committed..self.made.len() {
+            let Made { id, before, .. } = self.made[at];
+            let latest = match before {
+                Before::Nowhere => None,
+                Before::Row(at) => Some(Latest::Row(at)),
+                Before::View => self.view.get(id)?.map(Latest::Undone),
+            };
+            self.set(id, latest);
         }
-        self.records.truncate(self.rows.len());
+        self.made.truncate(self.committed);
+        self.rows.truncate(self.committed);
+        self.provenance = None;
         self.added = Digest::ZERO;
         self.ordinal = self.ordinal_at_start;
-    }
-
-    /// The rows of all commands, and their records as bytes.
-    pub(crate) fn finish(self) -> (Vec<(RowChange, Arc<Provenance>)>, EncodedRecords) {
-        // First, so that no record is shared any more and none has to be copied.
-        drop(self.latest);
-        let rows = self.rows.into_iter().map(|Made { id, stored, previous, fact, before: _ }| {
-            let Stored { version, kind, parent, order, record } = Arc::unwrap_or_clone(stored);
-            RowChange { version, id, kind, parent, order, record, previous, fact }
-        });
-        (rows.zip(self.provenances).collect(), self.records)
+        Ok(())
     }
 
     /// The next position of this entry.
@@ -151,22 +173,27 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     fn put(&mut self, event: Event, current: Option<&Arc<Stored>>) {
-        let RowChange { version, id, kind, parent, order, record, previous, fact } =
-            evolve(event, current.map(Arc::as_ref))
-                .expect("invariant: decide makes only facts that fit the record it read");
+        let change = evolve(event, current.map(Arc::as_ref))
+            .expect("invariant: decide makes only facts that fit the record it read");
+        let (id, is_live) = (change.id, change.record.is_some());
+        self.encoded.clear();
+        format::append_record(&mut self.encoded, change.record.as_ref());
+        let summand = if is_live { Digest::of_encoded_row(id, &self.encoded) } else { Digest::ZERO };
         let replaced = current.map_or(Digest::ZERO, |current| self.summand(id, current));
-        self.added = self.added.add(self.records.push(id, record.as_ref())).remove(replaced);
-        let before = current.and_then(|current| self.before(current));
-        let stored = Arc::new(Stored { version, kind, parent, order, record });
-        self.set(id, Some(Arc::clone(&stored)));
-        self.rows.push(Made { id, stored, previous, fact, before });
+        self.added = self.added.add(summand).remove(replaced);
+        let before = current.map_or(Before::Nowhere, |current| self.where_before(current));
+        let (version, kind, parent) = (change.version, change.kind, change.parent);
+        self.made.push(Made { id, version, kind, parent, is_live, summand, before });
+        let provenance = self.provenance.as_ref().expect("invariant: only a command that has begun makes rows");
+        self.rows.push(NewRow { change, encoded: &self.encoded, summand, provenance });
+        self.set(id, Some(Latest::Row(self.made.len() - 1)));
     }
 
     /// What a version adds to the digest.
     fn summand(&self, id: RecordId, stored: &Stored) -> Digest {
         let hashed = || stored.record.as_ref().map_or(Digest::ZERO, |record| Digest::of_row(id, record));
         let kept = match (self.row_of(stored.version), self.read.get()) {
-            (Some(at), _) => self.records.summand(at),
+            (Some(at), _) => self.made[at].summand,
             (None, Some((version, summand))) if version == stored.version => summand,
             (None, _) => return hashed(),
         };
@@ -179,17 +206,18 @@ impl<'v, V: View> Scratch<'v, V> {
         if version.revision() != self.revision {
             return None;
         }
-        self.rows.binary_search_by_key(&version, |made| made.stored.version).ok()
+        self.made.binary_search_by_key(&version, |made| made.version).ok()
     }
 
-    fn set(&mut self, id: RecordId, stored: Option<Arc<Stored>>) {
-        if let Some(places) = self.places.get_mut() {
+    fn set(&mut self, id: RecordId, latest: Option<Latest>) {
+        if let Some(mut places) = self.places.take() {
             if let Some(old) = self.latest.get(&id) {
-                places.remove(&address(id, old));
+                places.remove(&self.address(id, old));
             }
-            places.extend(stored.as_ref().map(|new| address(id, new)));
+            places.extend(latest.as_ref().map(|new| self.address(id, new)));
+            self.places = OnceCell::from(places);
         }
-        match stored {
+        match latest {
             Some(new) => self.latest.insert(id, new),
             None => self.latest.remove(&id),
         };
@@ -197,22 +225,63 @@ impl<'v, V: View> Scratch<'v, V> {
 
     /// Most entries set fields and never ask.
     fn places(&self) -> &BTreeSet<Address> {
-        self.places.get_or_init(|| self.latest.iter().map(|(id, stored)| address(*id, stored)).collect())
+        self.places.get_or_init(|| self.latest.iter().map(|(id, latest)| self.address(*id, latest)).collect())
+    }
+
+    fn address(&self, id: RecordId, latest: &Latest) -> Address {
+        let (kind, parent) = match latest {
+            Latest::Row(at) => (self.made[*at].kind, self.made[*at].parent),
+            Latest::Undone(stored) => (stored.kind, stored.parent),
+        };
+        (kind, parent, self.order(latest).to_vec(), id)
+    }
+
+    fn order<'s>(&'s self, latest: &'s Latest) -> &'s [u8] {
+        match latest {
+            Latest::Row(at) => self.rows.order(*at),
+            Latest::Undone(stored) => &stored.order,
+        }
+    }
+
+    /// The newest version of a record, if it was touched.
+    fn touched(&self, id: RecordId) -> Option<Arc<Stored>> {
+        self.latest.get(&id).map(|latest| match latest {
+            Latest::Row(at) => self.rows.stored(*at),
+            Latest::Undone(stored) => Arc::clone(stored),
+        })
+    }
+
+    /// Whether a record was touched and lives.
+    fn is_live_here(&self, id: RecordId) -> bool {
+        self.latest.get(&id).is_some_and(|latest| match latest {
+            Latest::Row(at) => self.made[*at].is_live,
+            Latest::Undone(stored) => stored.record.is_some(),
+        })
+    }
+
+    fn where_before(&self, current: &Stored) -> Before {
+        match self.row_of(current.version) {
+            Some(at) if at >= self.committed => self.made[at].before,
+            Some(at) => Before::Row(at),
+            None => Before::View,
+        }
     }
 
     /// The newest version of a record as it was when the command began.
-    pub(crate) fn before(&self, current: &Arc<Stored>) -> Option<Arc<Stored>> {
-        match self.row_of(current.version).filter(|at| *at >= self.provenances.len()) {
-            Some(at) => self.rows[at].before.clone(),
-            None => Some(Arc::clone(current)),
+    pub(crate) fn before(&self, id: RecordId, current: &Arc<Stored>) -> Decided<Option<Arc<Stored>>, V> {
+        match self.row_of(current.version).filter(|at| *at >= self.committed).map(|at| self.made[at].before) {
+            None => Ok(Some(Arc::clone(current))),
+            Some(Before::Nowhere) => Ok(None),
+            Some(Before::Row(at)) => Ok(Some(self.rows.stored(at))),
+            Some(Before::View) => self.view.get(id).map_err(Halt::View),
         }
     }
 
     /// See [`View::get`].
     pub(crate) fn get(&self, id: RecordId) -> Decided<Option<Arc<Stored>>, V> {
         let mut parents = self.parents.borrow_mut();
-        if let Some(stored) = self.latest.get(&id).or_else(|| parents.get(&id)) {
-            return Ok(Some(Arc::clone(stored)));
+        if let Some(stored) = self.touched(id).or_else(|| parents.get(&id).cloned()) {
+            return Ok(Some(stored));
         }
         let Some((stored, summand)) = self.view.get_summed(id).map_err(Halt::View)? else { return Ok(None) };
         if matches!(stored.kind, Kind::Project | Kind::Change) {
@@ -225,7 +294,7 @@ impl<'v, V: View> Scratch<'v, V> {
 
     /// Whether a command before this one of the same entry has changed anything.
     pub(crate) fn is_touched(&self) -> bool {
-        self.latest.values().any(|stored| stored.version.revision() == self.revision)
+        !self.made.is_empty()
     }
 
     /// See [`View::get_at`]; `revision` is before this entry's.
@@ -240,9 +309,9 @@ impl<'v, V: View> Scratch<'v, V> {
         let from = (kind, parent, Vec::new(), RecordId::ROOT);
         let here = self.places().range(from..).take_while(|place| (place.0, place.1) == (kind, parent));
         for (_, _, _, id) in here {
-            let Some(now) = self.latest.get(id).filter(|now| now.version.revision() > revision) else { continue };
+            let Some(now) = self.touched(*id).filter(|now| now.version.revision() > revision) else { continue };
             let then = self.view.get_at(*id, revision).map_err(Halt::View)?;
-            changed.push(Changed { id: *id, now: Arc::clone(now), then });
+            changed.push(Changed { id: *id, now, then });
         }
         changed.sort_unstable_by_key(|each| each.id);
         Ok(changed)
@@ -256,7 +325,7 @@ impl<'v, V: View> Scratch<'v, V> {
             .range(from..)
             .take_while(|place| (place.0, place.1, place.2.as_slice()) == (kind, parent, order));
         for (_, _, _, id) in here {
-            if self.latest.get(id).is_some_and(|stored| stored.record.is_some()) {
+            if self.is_live_here(*id) {
                 return Ok(Some(*id));
             }
         }
@@ -286,7 +355,7 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     fn has_left(&self, id: RecordId, order: &[u8]) -> bool {
-        self.latest.get(&id).is_some_and(|stored| stored.order != order)
+        self.latest.get(&id).is_some_and(|latest| self.order(latest) != order)
     }
 
     fn next_here(&self, kind: Kind, parent: RecordId, after: Option<&[u8]>) -> Option<Standing> {
@@ -305,7 +374,7 @@ impl<'v, V: View> Scratch<'v, V> {
         all.retain(|(_, id)| !self.latest.contains_key(id));
         let from = (kind, parent, Vec::new(), RecordId::ROOT);
         for (_, _, order, id) in self.places().range(from..).take_while(|place| (place.0, place.1) == (kind, parent)) {
-            if self.latest.get(id).is_some_and(|stored| stored.record.is_some()) {
+            if self.is_live_here(*id) {
                 all.push((order.clone(), *id));
             }
         }
@@ -320,7 +389,7 @@ impl<'v, V: View> Scratch<'v, V> {
         for (_, _, _, id) in self.places().range(from..).take_while(|place| (place.0, place.1) == (kind, parent)) {
             let below = self.view.get(*id).map_err(Halt::View)?;
             count -= usize::from(below.is_some_and(|stored| stored.record.is_some()));
-            count += usize::from(self.latest.get(id).is_some_and(|stored| stored.record.is_some()));
+            count += usize::from(self.is_live_here(*id));
         }
         Ok(count)
     }
@@ -331,8 +400,7 @@ impl<'v, V: View> Scratch<'v, V> {
         alike.retain(|(_, id)| !self.latest.contains_key(id));
         let from = (kind, parent, Vec::new(), RecordId::ROOT);
         for (_, _, order, id) in self.places().range(from..).take_while(|place| (place.0, place.1) == (kind, parent)) {
-            let is_live = self.latest.get(id).is_some_and(|stored| stored.record.is_some());
-            if is_live && fold(&String::from_utf8_lossy(order)) == folded {
+            if self.is_live_here(*id) && fold(&String::from_utf8_lossy(order)) == folded {
                 alike.push((order.clone(), *id));
             }
         }

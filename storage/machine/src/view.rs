@@ -51,7 +51,7 @@ pub trait View {
     /// Where the storage can't be read.
     fn get(&self, id: RecordId) -> Result<Option<Arc<Stored>>, Self::Error>;
 
-    /// The same as [`View::get`], for a view that keeps the summands of [`crate::Effects::records`].
+    /// The same as [`View::get`], for a view that keeps the summands of [`crate::rows::NewRow`].
     ///
     /// # Errors
     /// Where the storage can't be read.

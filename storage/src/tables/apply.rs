@@ -4,7 +4,6 @@ use std::sync::atomic::Ordering;
 use std::sync::{Arc, MutexGuard};
 use std::time::Instant;
 
-use zyflow_machine::Effects;
 use zyflow_machine::id::Revision;
 use zyflow_machine::outcome::Outcome;
 
@@ -15,7 +14,7 @@ use super::forget::{self, Forgetting};
 use super::group::{OpenGroup, Size};
 use super::kept::Digests;
 use super::overlay::Base;
-use super::recorded::Recorded;
+use super::recorded::{Recorded, Recorder};
 use super::shared::{Applier, Shared};
 use super::view::{Lane, TablesView};
 
@@ -37,34 +36,36 @@ impl Shared {
         let position = entry.position;
         check_order(applier.position, position)?;
         let revision = position.revision();
-        let Effects { outcomes, rows, records } = match entry.payload {
+        // The entry that raises the level is still stored as the level before allows.
+        let mut rows = Recorder::new(applier.machine.level(), rows_expected(&entry.payload));
+        let outcomes = match entry.payload {
             EntryPayload::Blank => {
                 applier.machine.skip(revision);
-                Effects::default()
+                Vec::new()
             }
             EntryPayload::Membership(membership) => {
                 applier.machine.skip(revision);
                 applier.membership = Some((position, membership));
-                Effects::default()
+                Vec::new()
             }
             EntryPayload::Batch(batch) => {
                 if batch.commands.iter().any(|command| command.body.forgets().is_some()) {
                     applier = self.wait_until_written(applier)?;
                 }
                 let view = TablesView::newest(self, Lane::Apply)?;
-                let effects = applier.machine.apply(&view, revision, &batch)?;
-                let asked = forget::asked(&batch, &effects.outcomes, revision);
+                let outcomes = applier.machine.apply_into(&view, revision, &batch, &mut rows)?;
+                let asked = forget::asked(&batch, &outcomes, revision);
                 if !asked.is_empty() {
                     self.begin_to_forget(&mut applier, asked)?;
                 }
-                effects
+                outcomes
             }
         };
         applier.position = Some(position);
         self.digests()?.keep(revision, Digests::of(&applier.machine));
         self.level.store(applier.machine.level().0, Ordering::Relaxed);
         self.forgotten.store(applier.machine.forgotten().0, Ordering::Relaxed);
-        let change = Arc::new(Recorded::of_encoded(revision, rows, &records, applier.machine.level()));
+        let change = Arc::new(rows.finish(revision));
         self.publish(&change)?;
         self.say_rights(applier.machine.rights());
         self.enqueue(&mut applier, &change);
@@ -165,6 +166,17 @@ impl Shared {
             self.wake.notify_one();
         }
     }
+}
+
+/// How many rows an entry will probably make: one for each record that its commands name.
+fn rows_expected(payload: &EntryPayload) -> usize {
+    let mut named = 0;
+    if let EntryPayload::Batch(batch) = payload {
+        for command in &batch.commands {
+            command.body.for_each_changed(&mut |_| named += 1);
+        }
+    }
+    named
 }
 
 fn check_order(applied: Option<Position>, given: Position) -> Result<(), TablesError> {

@@ -1,26 +1,26 @@
 //! An applied entry as memory keeps it: its rows encoded, side by side in one buffer.
 //!
 //! A decoded row lies in a dozen allocations. To keep those until another thread has written the row costs more than deciding it did, as each is
-//! fetched from memory again to be freed and to be reused. So apply encodes the rows while they are in the processor's cache and frees them at once;
+//! fetched from memory again to be freed and to be reused. So each row is encoded as soon as the machine has made it, and freed at once;
 //! whoever wants one decodes it (docs/decisions.md#4).
 
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
-use zyflow_machine::encoded::EncodedRecords;
 use zyflow_machine::event::{Provenance, RowChange};
 use zyflow_machine::id::{ClusterTime, EventId, RecordId, Revision};
 use zyflow_machine::record::{Kind, Record, Retention};
+use zyflow_machine::rows::{NewRow, Rows};
 use zyflow_machine::view::Stored;
-use zyflow_machine::{Digest, Level};
+use zyflow_machine::{Digest, Level, format};
 
 use super::body::{self, Body, Front};
 use super::entry::{Change, Row};
 use super::flush::{moves, status_of};
 use super::packed;
 
-/// Room for a body besides its record.
-const USUAL_BYTES: usize = 112;
+/// The most room that is made for rows that are only expected: 1 MiB.
+const EXPECTED_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes that a row takes in memory besides its texts, roughly, once somebody has decoded it.
 const FIXED_BYTES: usize = 1024;
@@ -66,6 +66,18 @@ pub struct Outline {
     body: Range<usize>,
 }
 
+/// The rows of an entry while the machine makes them.
+pub(crate) struct Recorder {
+    level: Level,
+    /// How many rows will probably come.
+    expected: usize,
+    time: Option<ClusterTime>,
+    outlines: Vec<Outline>,
+    bodies: Vec<u8>,
+    /// Each with the number of its row.
+    retentions: Vec<(usize, Retention)>,
+}
+
 /// One row of an entry.
 #[derive(Clone)]
 pub(crate) struct RecordedRow {
@@ -77,56 +89,13 @@ impl Recorded {
     /// The rows that the machine has made at a revision, in version order, in the format that `level` allows.
     #[must_use]
     pub fn new(revision: Revision, rows: Vec<(RowChange, Arc<Provenance>)>, level: Level) -> Self {
-        let mut records = EncodedRecords::default();
-        for (row, _) in &rows {
-            records.push(row.id, row.record.as_ref());
+        let mut recorder = Recorder::new(level, rows.len());
+        for (change, provenance) in rows {
+            let encoded = &format::encode_record(change.record.as_ref());
+            let summand = change.record.as_ref().map_or(Digest::ZERO, |_| Digest::of_encoded_row(change.id, encoded));
+            recorder.push(NewRow { change, encoded, summand, provenance: &provenance });
         }
-        Self::of_encoded(revision, rows, &records, level)
-    }
-
-    /// The same, with the records of these rows as the machine has encoded them.
-    pub(crate) fn of_encoded(
-        revision: Revision,
-        rows: Vec<(RowChange, Arc<Provenance>)>,
-        records: &EncodedRecords,
-        level: Level,
-    ) -> Self {
-        assert_eq!(rows.len(), records.iter().len(), "every row has its record");
-        let mut bodies = Vec::with_capacity(rows.len() * USUAL_BYTES + records.bytes());
-        let mut retention = None;
-        let outlines = rows.iter().zip(records.iter()).map(|((row, provenance), (encoded, summand))| {
-            let start = bodies.len();
-            let record = row.record.as_ref();
-            let lies = body::append(&mut bodies, row.kind, row.parent, &row.order, (encoded, &row.fact, provenance));
-            if level >= packed::SINCE {
-                packed::pack(&mut bodies, start, &lies);
-            }
-            if let Some(Record::Retention(said)) = record {
-                retention = Some(*said);
-            }
-            Outline {
-                id: row.id,
-                kind: row.kind,
-                parent: row.parent,
-                name: row.fact.name(),
-                is_runtime_only: row.fact.is_runtime_only(),
-                is_moved: moves(&row.fact),
-                version: row.version,
-                previous: row.previous,
-                status: status_of(record),
-                is_live: record.is_some(),
-                summand,
-                body: start..bodies.len(),
-            }
-        });
-        let outlines = outlines.collect();
-        let time = rows.first().map(|(_, provenance)| provenance.time);
-        let decoded = if rows.len() > DECODED_LATER_MAX {
-            OnceLock::from(Arc::new(Change { revision, rows: rows.into_iter().map(to_row).collect() }))
-        } else {
-            OnceLock::new()
-        };
-        Self { revision, time, outlines, bodies, retention, decoded }
+        recorder.finish(revision)
     }
 
     /// The entry's revision.
@@ -181,7 +150,7 @@ impl Recorded {
 
     /// The version in one of its rows, still encoded.
     pub(crate) fn front(&self, outline: &Outline) -> Front<'_> {
-        Front::of(packed::beginning(self.body(outline))).expect(ENCODED_HERE)
+        outline.front(&self.bodies)
     }
 
     /// Bytes that it takes in memory, roughly, once it is decoded: then a new text stands in the record and in the fact, too.
@@ -195,7 +164,84 @@ impl Recorded {
     }
 }
 
+impl Recorder {
+    /// For rows in the format that `level` allows.
+    pub(crate) fn new(level: Level, expected: usize) -> Self {
+        let outlines = Vec::with_capacity(expected.min(EXPECTED_BYTES_MAX / size_of::<Outline>()));
+        Self { level, expected, time: None, outlines, bodies: Vec::new(), retentions: Vec::new() }
+    }
+
+    /// The entry, once the machine is done with it.
+    pub(crate) fn finish(self, revision: Revision) -> Recorded {
+        let Self { time, mut outlines, mut bodies, retentions, .. } = self;
+        // Refused commands, and those that change nothing, leave room that would stay as long as the entry.
+        outlines.shrink_to(2 * outlines.len());
+        bodies.shrink_to(2 * bodies.len());
+        let time = time.filter(|_| !outlines.is_empty());
+        let retention = retentions.last().map(|(_, retention)| *retention);
+        let recorded = Recorded { revision, time, outlines, bodies, retention, decoded: OnceLock::new() };
+        if recorded.outlines.len() > DECODED_LATER_MAX {
+            let _ = recorded.change();
+        }
+        recorded
+    }
+}
+
+impl Rows for Recorder {
+    fn push(&mut self, NewRow { change: row, encoded, summand, provenance }: NewRow<'_>) {
+        let (start, record) = (self.bodies.len(), row.record.as_ref());
+        let lies = body::append(&mut self.bodies, row.kind, row.parent, &row.order, (encoded, &row.fact, provenance));
+        let whole = self.bodies.len() - start;
+        if self.level >= packed::SINCE {
+            packed::pack(&mut self.bodies, start, &lies);
+        }
+        if self.outlines.is_empty() && self.expected > 1 {
+            // The others are usually much like the first, and a buffer that grows is copied.
+            let others = (self.expected - 1).saturating_mul(self.bodies.len() * 9 / 8);
+            self.bodies.reserve_exact(others.saturating_add(whole).min(EXPECTED_BYTES_MAX));
+        }
+        if let Some(Record::Retention(said)) = record {
+            self.retentions.push((self.outlines.len(), *said));
+        }
+        self.time = Some(provenance.time);
+        self.outlines.push(Outline {
+            id: row.id,
+            kind: row.kind,
+            parent: row.parent,
+            name: row.fact.name(),
+            is_runtime_only: row.fact.is_runtime_only(),
+            is_moved: moves(&row.fact),
+            version: row.version,
+            previous: row.previous,
+            status: status_of(record),
+            is_live: record.is_some(),
+            summand,
+            body: start..self.bodies.len(),
+        });
+    }
+
+    fn truncate(&mut self, count: usize) {
+        self.outlines.truncate(count);
+        self.bodies.truncate(self.outlines.last().map_or(0, |last| last.body.end));
+        self.retentions.retain(|(at, _)| *at < count);
+    }
+
+    fn stored(&self, at: usize) -> Arc<Stored> {
+        let outline = &self.outlines[at];
+        Arc::new(outline.front(&self.bodies).stored(outline.version).expect(ENCODED_HERE))
+    }
+
+    fn order(&self, at: usize) -> &[u8] {
+        self.outlines[at].front(&self.bodies).order
+    }
+}
+
 impl Outline {
+    /// Its version, still encoded, among the bodies of its entry.
+    fn front<'b>(&self, bodies: &'b [u8]) -> Front<'b> {
+        Front::of(packed::beginning(&bodies[self.body.clone()])).expect(ENCODED_HERE)
+    }
+
     /// Whether the record has its place among its siblings as before, and lives as before.
     pub(crate) fn keeps_place(&self) -> bool {
         self.previous.is_some() && self.is_live && !self.is_moved
@@ -225,10 +271,4 @@ impl RecordedRow {
     pub(crate) fn row(&self) -> Arc<Row> {
         self.entry.row(self.at)
     }
-}
-
-fn to_row((change, provenance): (RowChange, Arc<Provenance>)) -> Arc<Row> {
-    let RowChange { version, id, kind, parent, order, record, previous, fact } = change;
-    let stored = Arc::new(Stored { version, kind, parent, order, record });
-    Arc::new(Row { id, stored, previous, fact, provenance })
 }

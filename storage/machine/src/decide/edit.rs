@@ -263,7 +263,7 @@ impl Edit<'_> {
         if stored.parent != self.change {
             return Err(invalid(format!("block {id} is not in change {}", self.change)).into());
         }
-        let before = scratch.before(&stored);
+        let before = scratch.before(id, &stored)?;
         Ok(Target { id, stored, before })
     }
 

@@ -34,9 +34,6 @@ impl Node {
             }
         }
         assert_eq!(effects.outcomes.len(), batch.commands.len());
-        let made: Vec<_> = effects.rows.iter().map(|(row, _)| format::encode_record(row.record.as_ref())).collect();
-        let handed: Vec<_> = effects.records.iter().map(|(bytes, _)| bytes).collect();
-        assert_eq!(handed, made, "other bytes would be stored than those of the rows");
         self.decided = self.hash(&effects);
         assert_eq!(self.machine.rows_digest(), self.view.rows_digest(), "the digest of the rows drifted");
         let sessions = self.machine.sessions().map(|(id, bytes)| digest_of_saved(id, &bytes).unwrap());

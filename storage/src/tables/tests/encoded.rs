@@ -3,13 +3,14 @@
 use std::sync::Arc;
 
 use rusqlite::{Connection, OpenFlags};
-use zyflow_machine::command::{Body, TaskField};
+use zyflow_machine::command::{Anchor, BlockOp, Body, TaskField};
 use zyflow_machine::event::Fact;
-use zyflow_machine::id::RecordId;
+use zyflow_machine::id::{ClusterTime, RecordId};
+use zyflow_machine::outcome::Outcome;
 use zyflow_machine::view::View;
 use zyflow_machine::{Digest, Level};
 
-use super::harness::{Model, Node, note, populate};
+use super::harness::{Model, Node, batch, command, edit, insert_first, note, populate};
 
 const NOTE: &str = "The rakes are in the shed behind the greenhouse. Ask the gardener for its key, and bring it back before the gate closes at six.";
 
@@ -57,6 +58,50 @@ fn a_packed_row_reads_the_same_from_the_overlay_the_cache_and_sqlite() {
     check(&node);
     assert_eq!(node.reopen().unwrap(), 0);
     check(&node);
+}
+
+/// The tables encode each row as it is made. The model keeps them decoded, and must come to the same.
+#[test]
+fn commands_read_the_encoded_rows_of_their_entry_and_a_refused_one_leaves_none() {
+    let mut node = Node::new(|_| {});
+    node.run(Body::RaiseLevel { to: Level(4) });
+    let (_, change, tasks) = populate(&mut node, 3);
+    let base = node.view().revision();
+    let refused = |mut bodies: Vec<Body>| {
+        bodies.push(note(RecordId::from_u64(u64::from(u32::MAX)), "of no task"));
+        Body::Group { bodies }
+    };
+    let to_start = |block| edit(change, base, vec![BlockOp::Move { block, after: Anchor::Start }]);
+    let compact = || Body::Compact { to: base, time: ClusterTime(1000) };
+    let bodies = [
+        note(tasks[0], NOTE),
+        to_start(tasks[2]),
+        refused(vec![note(tasks[0], "undone"), to_start(tasks[1]), note(tasks[2], "undone"), compact()]),
+        edit(change, base, vec![insert_first("before the one that has moved")]),
+        Body::SetTask {
+            task: tasks[0],
+            expected: None,
+            fields: vec![TaskField::Assignee(Some("bo".into()))],
+            mark: None,
+        },
+    ];
+    let outcomes = node.apply(batch(bodies.map(|body| command(None, body)).into())).unwrap();
+    let is_accepted = outcomes.iter().map(|outcome| matches!(outcome, Outcome::Accepted { .. }));
+    assert!(is_accepted.eq([true, true, false, true, true]), "{outcomes:?}");
+
+    let mut bus = node.tables().subscribe();
+    node.apply(batch(vec![command(None, refused(vec![compact()]))])).unwrap();
+    let nothing = bus.try_recv().unwrap();
+    assert_eq!((nothing.time(), nothing.retention(), nothing.bodies()), (None, None, &[][..]));
+
+    let mut model = Model::default();
+    for entry in &node.log {
+        model.apply(entry);
+    }
+    for (revision, map) in &model.past {
+        model.assert_same_at(*revision, map, node.tables());
+    }
+    assert_eq!(node.assert_digests_equal(), model.digest());
 }
 
 #[test]
