@@ -199,7 +199,7 @@ impl LocalKey {
         &'a self,
         records: &'a [T],
         encode: fn(&T) -> (C, P),
-    ) -> Result<impl Iterator<Item = Result<Vec<u8>, LocalKeyError>> + 'a, LocalKeyError> {
+    ) -> Result<impl ExactSizeIterator<Item = Result<Vec<u8>, LocalKeyError>> + 'a, LocalKeyError> {
         let mut nonces = vec![[0; NONCE_BYTES]; records.len()];
         random::fill(nonces.as_flattened_mut())?;
         let encoded = records.iter().map(encode).zip(nonces);

@@ -24,15 +24,14 @@ pub(super) struct BulkInsert {
 }
 
 impl BulkInsert {
-    /// Inserts `count` rows in their order. `bind` sets the parameters of one, from the given index on.
+    /// Inserts rows in their order. `bind` sets the parameters of one, from the given index on.
     pub(super) fn execute<R>(
         &self,
         transaction: &Transaction<'_>,
-        count: usize,
-        mut rows: impl Iterator<Item = Result<R, TablesError>>,
+        mut rows: impl ExactSizeIterator<Item = Result<R, TablesError>>,
         bind: impl Fn(&mut Statement<'_>, usize, R) -> rusqlite::Result<()>,
     ) -> Result<(), TablesError> {
-        let failed = || TablesError::sqlite(self.doing);
+        let (count, failed) = (rows.len(), || TablesError::sqlite(self.doing));
         for (at_once, times) in [(ROWS_AT_ONCE, count / ROWS_AT_ONCE), (1, count % ROWS_AT_ONCE)] {
             if times == 0 {
                 continue;
@@ -41,7 +40,7 @@ impl BulkInsert {
             let parameters = statement.parameter_count() / at_once;
             for _ in 0..times {
                 for nth in 0..at_once {
-                    let row = rows.next().expect("invariant: the caller has counted these rows")?;
+                    let row = rows.next().expect("invariant: the iterator knows its length")?;
                     bind(&mut statement, 1 + nth * parameters, row).map_err(failed())?;
                 }
                 statement.raw_execute().map_err(failed())?;

@@ -77,7 +77,7 @@ impl Codec {
     pub(crate) fn seal_rows<'a>(
         &'a self,
         rows: &'a [GroupRow<'a>],
-    ) -> Result<impl Iterator<Item = Result<Vec<u8>, TablesError>> + 'a, TablesError> {
+    ) -> Result<impl ExactSizeIterator<Item = Result<Vec<u8>, TablesError>> + 'a, TablesError> {
         let sealed = self.key.seal_each(rows, |row| {
             (row_context(row.outline.version, row.outline.id, row.outline.previous), row.body())
         });

@@ -95,7 +95,7 @@ fn append_versions(transaction: &Transaction<'_>, codec: &Codec, group: &Group) 
     };
     let rows: Vec<_> = group.rows().collect();
     let sealed = rows.iter().zip(codec.seal_rows(&rows)?).map(|(row, body)| Ok((row.outline, body?)));
-    APPEND.execute(transaction, rows.len(), sealed, |statement, first, (row, body)| {
+    APPEND.execute(transaction, sealed, |statement, first, (row, body)| {
         statement.raw_bind_parameter(first, to_sql(row.version.to_u64()))?;
         statement.raw_bind_parameter(first + 1, to_sql(row.id.to_u64()))?;
         statement.raw_bind_parameter(first + 2, row.previous.map(|previous| to_sql(previous.to_u64())))?;
@@ -142,7 +142,7 @@ fn update_heads(transaction: &Transaction<'_>, newest: &[&Outline]) -> Result<()
         row: "(?, ?, ?, ?, 0, 0, x'')",
         on_conflict: "ON CONFLICT (id) DO UPDATE SET live = excluded.live, status = excluded.status, version = excluded.version",
     };
-    UPDATE.execute(transaction, newest.len(), newest.iter().map(Ok), |statement, first, row| {
+    UPDATE.execute(transaction, newest.iter().map(Ok), |statement, first, row| {
         statement.raw_bind_parameter(first, to_sql(row.id.to_u64()))?;
         statement.raw_bind_parameter(first + 1, row.is_live)?;
         statement.raw_bind_parameter(first + 2, row.status)?;
