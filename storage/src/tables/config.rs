@@ -13,7 +13,7 @@ const BACKLOG_OPS_MAX: usize = 32_768;
 const BACKLOG_BYTES_MAX: usize = 256 << 20;
 
 /// Rows of one SQLite transaction: each writes again the pages of all heads and sessions that have changed (docs/decisions.md#4).
-const FLUSH_OPS_MAX: usize = 8192;
+const FLUSH_OPS_MAX: usize = 16_384;
 
 /// How long a row waits for company before it is written. Nobody waits for it: answers, reads and conflicts are decided
 /// in memory; it only bounds what a start replays, and lets one page hold many changes.
