@@ -142,7 +142,8 @@ impl Session {
             return Ok(request);
         }
         loop {
-            self.open(end).await?;
+            // Boxed, or every request would carry room for a second one.
+            Box::pin(self.open(end)).await?;
             // Another caller may have found out meanwhile that it has expired.
             if let Some(request) = self.numbered() {
                 return Ok(request);

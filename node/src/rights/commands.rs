@@ -119,7 +119,8 @@ impl Rights {
                 Ok(looked) => looked,
                 // Somebody may have given the right, or made the record, a moment ago on another node.
                 Err(_) if !is_settled => {
-                    self.settle().await;
+                    // What is rarely waited for is boxed, or every command would carry room for it, and copy it.
+                    Box::pin(self.settle()).await;
                     is_settled = true;
                     continue;
                 }
@@ -137,7 +138,7 @@ impl Rights {
             };
             let outcome = self.consensus().propose(proposed, deadline).await.map_err(|error| propose_error(&error))?;
             let Outcome::Rejected(Reject::RightsChanged { changed, .. }) = outcome else { return Ok(outcome) };
-            let known = self.consensus().read_barrier(Consistency::AtLeast(changed), deadline).await;
+            let known = Box::pin(self.consensus().read_barrier(Consistency::AtLeast(changed), deadline)).await;
             known.map_err(|error| read_error(&error))?;
         }
     }

@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{Stream, StreamExt};
+use futures::{FutureExt, Stream, TryStreamExt};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::debug;
@@ -68,14 +68,33 @@ impl ProposeService {
         Self { rights: self.rights.clone(), parent: Parent::of(request.metadata()) }
     }
 
-    async fn answer(self, sender: Arc<Asker>, request: ProposeRequest) -> ProposeResponse {
-        let (call, last) = (request.call, Last::of(&request));
-        match self.propose(&sender, request).await {
+    /// The request is converted before the future is made, which then needs no room for it: a future is copied several times.
+    fn answer(&self, sender: &Arc<Asker>, request: ProposeRequest) -> impl Future<Output = ProposeResponse> + use<> {
+        let (call, last, patience) = (request.call, Last::of(&request).map(Box::new), patience(&request));
+        let command = self.admit(request, patience);
+        let (service, sender) = (self.clone(), Arc::clone(sender));
+        async move {
+            let decided = match &command {
+                Ok(command) => service.propose(&sender, command, patience).await,
+                Err(error) => Err(error.clone()),
+            };
+            service.respond(sender, call, last, decided)
+        }
+    }
+
+    fn respond(
+        self,
+        sender: Arc<Asker>,
+        call: u64,
+        last: Option<Box<Last>>,
+        decided: Result<Outcome, ApiError>,
+    ) -> ProposeResponse {
+        match decided {
             Ok(outcome) => {
                 Metrics::count_proposal(name(&outcome));
                 let closes = last.is_some();
                 if let Some(last) = last {
-                    tokio::spawn(self.close(sender, last));
+                    tokio::spawn(self.close(sender, *last));
                 }
                 ProposeResponse { call, result: Some(propose_response::Result::Outcome(outcome.into())), closes }
             }
@@ -98,25 +117,29 @@ impl ProposeService {
         }
     }
 
-    async fn propose(&self, sender: &Asker, request: ProposeRequest) -> Result<Outcome, ApiError> {
-        let patience = patience(&request);
+    /// The command in a request, unless it is refused whoever sends it.
+    fn admit(&self, request: ProposeRequest, patience: Duration) -> Result<Command, ApiError> {
         self.rights.consensus().check_room(patience).map_err(|error| propose_error(&error))?;
         let call = Call::try_from(request).map_err(|error: ConvertError| ApiError::from(error))?;
         if call.command.body.since() >= Level(4) {
             let message = "use Admin.Forget (`zyflow forget`) to forget a text: it first checks which records have it";
             return Err(ApiError::new(ErrorCode::Invalid, message));
         }
-        let _timed = Metrics::time_command(&call.command.body);
+        Ok(call.command)
+    }
+
+    async fn propose(&self, sender: &Asker, command: &Command, patience: Duration) -> Result<Outcome, ApiError> {
+        let _timed = Metrics::time_command(&command.body);
         let deadline = Instant::now() + patience;
-        if let Some((scope, to)) = rollback(&call.command.body) {
+        if let Some((scope, to)) = rollback(&command.body) {
             let looked = self.rights.look(sender)?;
             if looked.allowed.cluster != Some(Role::Admin) {
                 // Boxed, or every command would carry room for it.
                 Box::pin(self.check_rollback(looked, scope, to, deadline)).await?;
             }
         }
-        let span = Proposal::begin(&call.command.body, self.parent);
-        let outcome = self.rights.propose(sender, &call.command, deadline).await;
+        let span = Proposal::begin(&command.body, self.parent);
+        let outcome = self.rights.propose(sender, command, deadline).await;
         span.end(outcome.as_ref().ok());
         outcome
     }
@@ -235,16 +258,13 @@ impl Propose for ProposeService {
         let (service, sender) = (self.for_caller(&request), Arc::new(asker(&request)?));
         let answers = request
             .into_inner()
-            .map(move |request| {
-                let (service, sender) = (service.clone(), Arc::clone(&sender));
-                async move { Ok(service.answer(sender, request?).await) }
-            })
-            .buffer_unordered(OUTSTANDING_MAX);
+            .map_ok(move |request| service.answer(&sender, request).map(Ok))
+            .try_buffer_unordered(OUTSTANDING_MAX);
         Ok(Response::new(Box::pin(answers)))
     }
 
     async fn propose_one(&self, request: Request<ProposeRequest>) -> Result<Response<ProposeResponse>, Status> {
         let sender = Arc::new(asker(&request)?);
-        Ok(Response::new(self.for_caller(&request).answer(sender, request.into_inner()).await))
+        Ok(Response::new(self.for_caller(&request).answer(&sender, request.into_inner()).await))
     }
 }

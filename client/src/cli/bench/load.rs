@@ -8,7 +8,7 @@ use crate::read::{Consistency, Read};
 use crate::session::Session;
 use futures::future::join_all;
 use hdrhistogram::Histogram;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -65,50 +65,38 @@ impl Tally {
             }
         }
     }
-
-    fn add(&mut self, other: Self) {
-        self.micros.add(&other.micros).expect("invariant: both have the same bounds");
-        self.errors += other.errors;
-        self.newest = self.newest.max(other.newest);
-        if other.last_code.is_some() {
-            (self.last_code, self.last_error) = (other.last_code, other.last_error);
-        }
-    }
 }
 
 /// Runs all clients to the end.
 pub(super) async fn run(load: &Arc<Load>, clients: usize) -> Result<Tally, Failure> {
+    // One for all: a histogram for each client would push what is measured out of the processor's cache.
+    let tally = Arc::new(Mutex::new(Tally::new()));
     let mut running = JoinSet::new();
     for number in 0..clients {
-        running.spawn(client(Arc::clone(load), number));
+        running.spawn(client(Arc::clone(load), number, Arc::clone(&tally)));
     }
-    let mut total = Tally::new();
     while let Some(ended) = running.join_next().await {
-        let tally = ended
-            .map_err(|error| Failure::new(Code::Protocol, format!("a client of the benchmark failed: {error}")))?;
-        total.add(tally);
+        ended.map_err(|error| Failure::new(Code::Protocol, format!("a client of the benchmark failed: {error}")))?;
     }
-    Ok(total)
+    let tally = Arc::into_inner(tally).expect("invariant: every client has ended");
+    Ok(tally.into_inner().unwrap_or_else(PoisonError::into_inner))
 }
 
-async fn client(load: Arc<Load>, number: usize) -> Tally {
+async fn client(load: Arc<Load>, number: usize, tally: Arc<Mutex<Tally>>) {
     let session = Session::new(load.client.clone(), "zyflow bench", number);
     let mut numbers = Numbers::new(number);
-    let mut tally = Tally::new();
-    while Instant::now() < load.end {
+    let count = |began, result| tally.lock().unwrap_or_else(PoisonError::into_inner).count(began, result);
+    while let Some(began) = Some(Instant::now()).filter(|now| *now < load.end) {
         if load.batch == 1 {
-            let began = Instant::now();
-            tally.count(began, load.operate(&session, &mut numbers).await);
+            count(began, load.operate(&session, &mut numbers).await);
             continue;
         }
-        let began = Instant::now();
         let mut seeds: Vec<Numbers> = (0..load.batch).map(|_| numbers.split()).collect();
         let results = join_all(seeds.iter_mut().map(|seed| load.operate(&session, seed))).await;
         for result in results {
-            tally.count(began, result);
+            count(began, result);
         }
     }
-    tally
 }
 
 impl Load {
@@ -172,12 +160,10 @@ mod tests {
 
     #[test]
     fn times_are_counted_as_they_are() {
-        let mut tally = Tally::new();
-        let began = Instant::now().checked_sub(Duration::from_millis(1500)).unwrap();
-        tally.count(began, Ok(Revision(7)));
-        tally.count(began, Err(Failure::new(Code::Timeout, "late")));
         let mut total = Tally::new();
-        total.add(tally);
+        let began = Instant::now().checked_sub(Duration::from_millis(1500)).unwrap();
+        total.count(began, Ok(Revision(7)));
+        total.count(began, Err(Failure::new(Code::Timeout, "late")));
         assert!((1_400_000..60_000_000).contains(&total.micros.value_at_quantile(0.5)), "{}", total.micros.max());
         assert_eq!((total.micros.len(), total.errors, total.newest), (1, 1, Revision(7)));
         assert_eq!((total.last_code, total.last_error.as_str()), (Some(Code::Timeout), "late"));
