@@ -18,6 +18,7 @@ pub(crate) mod confirmations;
 pub(crate) mod distance;
 pub(crate) mod gate;
 pub(crate) mod outages;
+pub(crate) mod pacing;
 pub(crate) mod peers;
 pub(crate) mod server;
 pub(crate) mod snapshot;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use futures::future::{BoxFuture, FutureExt};
+use futures::future::BoxFuture;
 use futures::stream::{BoxStream, Stream, StreamExt};
 use openraft::RaftNetworkFactory;
 use openraft::RaftNetworkV2;
@@ -27,6 +27,7 @@ use tracing::debug;
 use zyflow_storage::types::{NodeId, NodeInfo, TypeConfig, Vote};
 
 use super::distance::ANSWER_MAX;
+use super::pacing::Pacing;
 use super::peers::{Lane, Peers};
 use super::proto;
 use super::proto::peer_client::PeerClient;
@@ -38,17 +39,6 @@ use crate::config::millis;
 /// How long an append may go unanswered before its stream is given up: many times the slowest sync of a healthy disk, and
 /// less than anybody wants to wait for a half-dead peer.
 const APPEND_ANSWER_DEADLINE: Duration = Duration::from_secs(3);
-
-/// How long a new commit index waits for entries to go with; the wait grows by this much with each append that closely follows the last. openraft
-/// sends it as soon as a majority has an entry; under load that is a wake-up and an answer more on every follower, just before the next entry comes.
-/// Followers apply so much later. A single save is applied everywhere at once.
-const COMMIT_HELD: Duration = Duration::from_millis(1);
-
-/// The longest that a new commit index waits.
-const COMMIT_HELD_MAX: Duration = Duration::from_millis(6);
-
-/// Entries follow each other closely within this time.
-const BUSY_GAP: Duration = Duration::from_millis(10);
 
 /// How long heartbeats for reads share one stream. The next one passes the peer's gate anew, and goes to its newest address.
 const BEATS_SHARED: Duration = Duration::from_millis(100);
@@ -316,7 +306,8 @@ impl RaftNetworkV2<TypeConfig> for Link {
             let (first, others) = input.into_future().await;
             let Some(first) = first else { return Ok(futures::stream::empty().boxed()) };
             let vote = first.vote;
-            let requests = held(futures::stream::iter([first]).chain(others));
+            let pacing = Pacing::new(peers.committed.clone());
+            let requests = pacing.paced(futures::stream::iter([first]).chain(others));
             let messages = requests.flat_map(move |request| {
                 let messages = messages(&peers, ends, &request);
                 sent.send(&peers, messages.len());
@@ -333,7 +324,12 @@ impl RaftNetworkV2<TypeConfig> for Link {
             })?;
             let replies = opened.map_err(|status| unreachable(self.target, &status))?.into_inner();
             let answers = Answers { peers: Arc::clone(&self.peers), target: self.target, vote, replies, flow };
-            let stream: BoxStream<'s, _> = futures::stream::unfold(Some(answers), Answers::next).boxed();
+            let results = futures::stream::unfold(Some(answers), Answers::next).inspect(move |result| {
+                if let Ok(Ok(Some(matching))) = result {
+                    pacing.hear(matching.index);
+                }
+            });
+            let stream: BoxStream<'s, _> = results.boxed();
             Ok(stream)
         })
     }
@@ -407,32 +403,6 @@ impl RaftNetworkV2<TypeConfig> for Link {
         let reply = self.call(option.soft_ttl(), calling).await?;
         self.read(wire::transfer_response(&request, &reply))
     }
-}
-
-/// The requests in their order. While entries follow each other closely, one without entries waits a moment for the next,
-/// and is left out if that begins at the same place: it says the same and more, and its answer counts for both.
-fn held<S>(requests: S) -> impl Stream<Item = AppendEntriesRequest<TypeConfig>> + Send
-where
-    S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin,
-{
-    let begin = (requests.fuse(), None::<Instant>, Duration::ZERO);
-    let together = futures::stream::unfold(begin, |(mut requests, mut entries_at, mut hold)| async move {
-        let mut taken = vec![requests.next().await?];
-        if taken[0].entries.is_empty() {
-            let next =
-                if hold.is_zero() { requests.next().now_or_never() } else { timeout(hold, requests.next()).await.ok() };
-            if let Some(next) = next.flatten() {
-                taken.retain(|news| news.prev_log_id != next.prev_log_id);
-                taken.push(next);
-            }
-        }
-        if taken.iter().any(|request| !request.entries.is_empty()) {
-            let is_busy = entries_at.replace(Instant::now()).is_some_and(|before| before.elapsed() < BUSY_GAP);
-            hold = if is_busy { (hold + COMMIT_HELD).min(COMMIT_HELD_MAX) } else { Duration::ZERO };
-        }
-        Some((taken, (requests, entries_at, hold)))
-    });
-    together.flat_map(futures::stream::iter)
 }
 
 /// How much of a stream is under way.
@@ -516,63 +486,5 @@ impl Answers {
         self.peers.hear_follower(self.target, reply.clock_ms, reply.has_room);
         self.peers.levels.hear(self.target, reply.level.as_ref());
         Ok(Some(result))
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use futures::{FutureExt, StreamExt};
-    use openraft::raft::AppendEntriesRequest;
-    use zyflow_storage::types::{Entry, EntryPayload, LogId, TypeConfig, Vote};
-
-    use super::{COMMIT_HELD, COMMIT_HELD_MAX, held};
-
-    const WITHIN: std::time::Duration = std::time::Duration::from_secs(10);
-
-    fn request(nth: u64, is_news_alone: bool) -> AppendEntriesRequest<TypeConfig> {
-        let log_id = LogId::new_term_index(1, nth);
-        let entry = Entry { log_id, payload: EntryPayload::Blank };
-        let entries = if is_news_alone { Vec::new() } else { vec![entry] };
-        AppendEntriesRequest {
-            vote: Vote::new_committed(1, 1),
-            prev_log_id: Some(log_id),
-            entries,
-            leader_commit: Some(log_id),
-        }
-    }
-
-    #[tokio::test]
-    async fn news_that_the_next_request_repeats_is_left_out() {
-        let sent = [request(1, false), request(2, true), request(2, false), request(3, true)];
-        let entries = held(futures::stream::iter(sent)).map(|request| request.entries.len());
-        assert_eq!(entries.collect::<Vec<_>>().await, [1, 1, 0]);
-    }
-
-    #[tokio::test]
-    async fn news_of_a_single_write_does_not_wait() {
-        let quiet = futures::stream::iter([request(1, false), request(2, true)]).chain(futures::stream::pending());
-        assert_eq!(held(quiet).take(2).count().now_or_never(), Some(2));
-    }
-
-    #[tokio::test(start_paused = true)]
-    async fn news_waits_longer_as_more_entries_have_followed_each_other_closely() {
-        for (entries, expected) in [(2, COMMIT_HELD), (4, 3 * COMMIT_HELD), (40, COMMIT_HELD_MAX)] {
-            let sent = (0..=entries).map(|nth| request(nth, nth == entries));
-            let begun = tokio::time::Instant::now();
-            let quiet = futures::stream::iter(sent).chain(futures::stream::pending());
-            held(quiet).any(async |request| request.entries.is_empty()).await;
-            assert_eq!(begun.elapsed(), expected, "after {entries} entries");
-        }
-    }
-
-    #[tokio::test]
-    async fn what_is_held_comes_in_order_and_all_of_it() {
-        for news in 0..16_u64 {
-            let sent: Vec<_> = (0..4).map(|nth| request(nth, news >> nth & 1 == 1)).collect();
-            let quiet = futures::stream::iter(sent).chain(futures::stream::pending());
-            let commits = held(quiet).take(4).map(|request| request.leader_commit.map(|id| id.index));
-            let all = tokio::time::timeout(WITHIN, commits.collect::<Vec<_>>()).await;
-            assert_eq!(all, Ok(vec![Some(0), Some(1), Some(2), Some(3)]), "news alone: {news:04b}");
-        }
     }
 }

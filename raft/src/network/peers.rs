@@ -19,6 +19,7 @@ use super::confirmations::Confirmations;
 use super::distance::Distances;
 use super::gate;
 use super::outages::Outages;
+use super::pacing::Committed;
 use super::proto::peer_client::PeerClient;
 use super::wire::MESSAGE_BYTES_MAX;
 use crate::clock::{Clock, PeerClocks};
@@ -75,6 +76,7 @@ pub(crate) struct Peers {
     pub(crate) own: NodeId,
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) clocks: PeerClocks,
+    pub(crate) committed: Committed,
     pub(crate) confirmations: Confirmations,
     pub(crate) levels: Levels,
     pub(crate) log_ends: LogEnds,
@@ -117,6 +119,7 @@ impl Peers {
             own,
             clock,
             clocks: PeerClocks::default(),
+            committed: Committed::default(),
             confirmations: Confirmations::default(),
             levels: Levels::default(),
             log_ends: LogEnds::default(),
