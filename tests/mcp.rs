@@ -1,8 +1,10 @@
 //! A coding agent's session with `zyflow mcp`, by the client of the protocol's official SDK.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::Context;
+use futures::future::try_join_all;
 use rmcp::model::{CallToolRequestParams, JsonObject};
 use rmcp::service::RunningService;
 use rmcp::transport::TokioChildProcess;
@@ -119,5 +121,18 @@ async fn an_agent_finds_claims_works_finishes_and_is_refused_what_it_may_not_do(
         agent.client.cancel().await?;
     }
     harness.cluster.stop().await?;
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn simultaneous_agents_of_one_profile_get_different_tasks() -> anyhow::Result<()> {
+    const AGENTS: usize = 6;
+    let harness = Harness::start(1).await?;
+    let profile = harness.cluster.layout().profile();
+    let mut agents = try_join_all((0..AGENTS).map(|_| Agent::start(&profile))).await?;
+    let requests = agents.iter_mut().map(|agent| agent.does("task_next", json!({}), &["in-progress"]));
+    let responses = try_join_all(requests).await?;
+    let ids: BTreeSet<_> = responses.iter().filter_map(|text| text.split_whitespace().next()).collect();
+    assert_eq!(ids.len(), AGENTS, "{responses:#?}");
     Ok(())
 }

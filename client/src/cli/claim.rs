@@ -9,7 +9,7 @@ use super::task_view::{self, StatusArg, time};
 use crate::client::Client;
 use crate::code::Code;
 use crate::coordinator;
-use crate::read::TaskFilter;
+use crate::read::{Consistency, Read, TaskFilter};
 use clap::Args;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -18,8 +18,8 @@ use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::limits::LEASE_MS_MAX;
 use zyflow_machine::record::Status;
 
-/// Tasks that `next --claim` tries before it gives up: others that reach for the same ones are at most so many.
-const CLAIM_TRIES_MAX: usize = 64;
+/// Races that `next --claim` may lose before it gives up. Each has a winner, so this many workers can ask at once.
+const CLAIM_TRIES_MAX: usize = 1024;
 
 #[derive(Debug, Args)]
 pub(super) struct ClaimArgs {
@@ -154,7 +154,7 @@ pub(super) async fn mark_of(
 }
 
 async fn shown(context: &Context, client: &Client, id: RecordId, revision: Revision) -> Result<Report, Failure> {
-    let read = crate::read::Read { consistency: crate::read::Consistency::AtLeast(revision), ..context.read_now() };
+    let read = Read { consistency: Consistency::AtLeast(revision), ..context.read_now() };
     let found = client.task(read, id).await?;
     Ok(Output::One { item: context.task_item(&found.value, found.time), revision: Some(found.revision) }.into())
 }
@@ -172,9 +172,10 @@ pub(super) async fn next(context: &Context, args: NextArgs) -> Result<Report, Fa
     let client = context.client()?;
     let named = (args.project.as_deref(), args.change.as_deref());
     let (project, change) = resolve::narrowed(&client, context.read(), named).await?;
+    let mut read = context.read();
     for _ in 0..CLAIM_TRIES_MAX {
         let filter = TaskFilter { project, change, is_ready: true, limit: 1, ..TaskFilter::default() };
-        let found = client.tasks(context.read(), filter).await?;
+        let found = client.tasks(read, filter).await?;
         let Some(task) = found.value.tasks.first() else {
             let message =
                 "no task can be started: all are done, in progress, claimed or blocked; `zyflow task list` shows them";
@@ -184,9 +185,15 @@ pub(super) async fn next(context: &Context, args: NextArgs) -> Result<Report, Fa
             return Ok(Output::One { item: context.task_item(task, found.time), revision: Some(found.revision) }.into());
         }
         let id = task.block.id;
-        match take(context, &client, id, (&args.lease, ExpectArgs { expect: None }), &id.to_string()).await {
+        // Workers may share a name, and a second claim under one name is a renewal. So claim only the version that
+        // was read as ready.
+        let unchanged = ExpectArgs { expect: Some(found.revision.0) };
+        match take(context, &client, id, (&args.lease, unchanged), &id.to_string()).await {
             Ok(revision) => return shown(context, &client, id, revision).await,
-            Err(failure) if failure.code == Code::Claimed => {}
+            Err(failure) if matches!(failure.code, Code::Stale | Code::Claimed | Code::NotFound) => {
+                // A weaker read could offer the same task again.
+                read = Read { consistency: Consistency::Linearizable, ..context.read_now() };
+            }
             Err(failure) => return Err(failure),
         }
     }
@@ -200,7 +207,7 @@ pub(super) async fn comment(context: &Context, args: CommentArgs) -> Result<Repo
     if let Some(text) = args.text {
         let body = args.expect.wrap(task, Body::Comment { task, text });
         let (revision, _) = context.propose(&client, body, &format!("task {}", args.which.task)).await?;
-        read = crate::read::Read { consistency: crate::read::Consistency::AtLeast(revision), ..context.read_now() };
+        read = Read { consistency: Consistency::AtLeast(revision), ..context.read_now() };
     }
     let found = client.comments(read, task).await?;
     let items: Vec<Value> = found
