@@ -1,11 +1,12 @@
 //! The data key of a running cluster changes while writers go on, and the old one goes once nothing needs it.
 
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::{Context, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 use zyflow_tests::load::{Load, first_tasks};
-use zyflow_tests::{Harness, check, text, until, zyflow};
+use zyflow_tests::{Harness, binary, check, git, said, text, until, zyflow};
 
 const NODES: [u64; 3] = [1, 2, 3];
 
@@ -34,7 +35,7 @@ fn rotate(harness: &Harness, file: &Path) -> anyhow::Result<zyflow_tests::Said> 
 
 /// Changes the key as soon as all nodes are there and know of each other what they run.
 async fn changed(harness: &Harness, file: &Path) -> anyhow::Result<()> {
-    let is_done = || rotate(harness, file).is_ok_and(|said| said.out.contains("keep this file with the backups"));
+    let is_done = || rotate(harness, file).is_ok_and(|said| said.out.contains("store this file safely"));
     until("the data key changes", is_done).await
 }
 
@@ -78,14 +79,20 @@ async fn the_data_key_changes_while_writers_go_on() -> anyhow::Result<()> {
     let all_gone =
         || keys(&harness).is_ok_and(|all| all == NODES.map(|node| (node, id, "encrypts; in the key file".to_owned())));
     until("the old key is gone", all_gone).await?;
-    // A backup that was begun under the old key and went on under the new one takes both.
+    // The rotation starts a new chain, which needs only the new key.
     check(&harness.zyflow(&["backup", "create", &backup])?, 0, &[]);
     let verify = |key: &Path| zyflow(None, &["backup", "verify", &backup, "--key", key.to_str().context("a path")?]);
-    check(&verify(&new)?, 1, &[&old.to_string(), "put its lines below"]);
+    let chains = [format!("000001.zybackup needs data key {old}"), format!("000002.zybackup needs data key {id}")];
+    check(&verify(&new)?, 0, &[&id.to_string(), &chains[0]]);
+    check(&verify(&kept)?, 1, &[&chains[1]]);
+    for command in ["list", "verify"] {
+        check(&harness.zyflow(&["backup", command, &backup])?, 0, &[&chains[0], &chains[1]]);
+    }
     let both = harness.folder().join("both.key");
     std::fs::copy(&new, &both)?;
     std::fs::write(&both, format!("{}{}", text(&new), text(&kept)))?;
-    check(&verify(&both)?, 0, &["objects   2"]);
+    let verified = harness.json(&["backup", "verify", &backup, "--key", both.to_str().context("a path")?])?;
+    assert_eq!((&verified["objects"], &verified["not_replayed"]), (&json!(2), &json!([])));
     let report = load.stop(&client).await?;
     ensure!(report.writes > 100, "{report:?}");
 
@@ -97,5 +104,57 @@ async fn the_data_key_changes_while_writers_go_on() -> anyhow::Result<()> {
     }
     harness.cluster.wait_for_leader().await?;
     check(&harness.zyflow(&["task", "list"])?, 0, &[]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rotation_starts_one_new_chain_even_without_new_revisions() -> anyhow::Result<()> {
+    let harness = Harness::start(1).await?;
+    let backup = harness.folder().join("backup").display().to_string();
+    let (old, new) = (key_file(&harness), harness.folder().join("new.key"));
+    let create = || harness.json(&["backup", "create", &backup]);
+    create()?;
+    harness.json(&["project", "create", "before"])?;
+    let before = create()?[0]["last"].to_string();
+    changed(&harness, &new).await?;
+    assert_eq!(create()?[0]["kind"], "base");
+    harness.json(&["project", "create", "after"])?;
+    let newest = create()?[0].take();
+    assert_eq!(newest["kind"], "segment");
+    let listed = harness.json(&["backup", "list", &backup])?;
+    assert_eq!((&listed[1]["keys"], &listed[3]["keys"]), (&json!([id_in(&old)?]), &json!([id_in(&new)?])));
+
+    let restore = |key: &Path, options: &[&str]| {
+        let folder = tempfile::tempdir()?;
+        let mut config: toml::Table = text(&harness.cluster.layout().config(1)).parse()?;
+        config["node"]["cluster"] = "restored".into();
+        config["node"]["data"] = folder.path().join("data").display().to_string().into();
+        config["node"]["key_file"] = key.display().to_string().into();
+        let file = folder.path().join("node.toml").display().to_string();
+        std::fs::write(&file, config.to_string())?;
+        zyflow(None, &[&["-o", "json", "backup", "restore", &backup, "--config", &file], options].concat())
+    };
+    let (last, missing) = (newest["last"].to_string(), format!("lacks key {}", id_in(&new)?));
+    check(&restore(&new, &[])?, 0, &[&format!("\"restored\":{last},")]);
+    check(&restore(&old, &["--to", &before])?, 0, &[&format!("\"restored\":{before},")]);
+    check(&restore(&old, &["--to", &last])?, 1, &[&missing]);
+    check(&restore(&old, &[])?, 1, &[&missing]);
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_new_key_inside_a_git_repository_gets_a_warning() -> anyhow::Result<()> {
+    let harness = Harness::start(1).await?;
+    changed(&harness, &harness.folder().join("first.key")).await?;
+    let (outside, inside) = (harness.folder().to_owned(), harness.folder().join("app/src"));
+    std::fs::create_dir_all(&inside)?;
+    git(&harness.folder().join("app"), &["init"])?;
+    for (folder, is_warned) in [(outside, false), (inside, true)] {
+        let mut command = Command::new(binary("zyflow")?);
+        command.arg("--profile").arg(harness.cluster.layout().profile()).args(["-o", "json", "key", "rotate"]);
+        let output = said(&command.current_dir(folder).output()?)?;
+        check(&output, 0, &[]);
+        assert_eq!(output.err.contains("inside the git repository"), is_warned, "{output:?}");
+    }
     Ok(())
 }

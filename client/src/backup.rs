@@ -9,6 +9,8 @@
 //!
 //! Two that do this at once meet in a name: one of them is told that the other was there. What was kept before a break is gone on with by
 //! the next run. No key is needed or held here; what needs one is `zyflowd backup`'s.
+//!
+//! A chain is extended only under the data key that it began with, so the current key alone restores the newest backup.
 
 mod first;
 pub mod place;
@@ -24,7 +26,8 @@ use zyflow_api::v1::read_backup_request::After;
 use zyflow_api::v1::read_backup_response::{Begun, Item};
 use zyflow_api::v1::{ReadBackupRequest, ReadBackupResponse};
 use zyflow_api::{ConvertError, MESSAGE_BYTES_MAX};
-use zyflow_crypto::backup::{Checked, ObjectError, check, may_begin, object_name};
+use zyflow_crypto::KeyId;
+use zyflow_crypto::backup::{Checked, ObjectError, check, first_key, may_begin, object_name};
 
 /// Bytes of one object, at most: one of 32 MiB, and a revision of a million rows of 2 KiB at its end.
 const OBJECT_BYTES_MAX: usize = 2 << 30;
@@ -119,11 +122,14 @@ impl Client {
         let mut last = newest(place).await?;
         let (mut full, mut goal, mut is_current) = (full, None, true);
         let mut is_begun_here = full || last.is_none();
+        let mut chain_key = if is_begun_here { None } else { sole_key_of_newest_chain(place).await? };
         loop {
             let (begun, object) = self.read_object(last.as_ref(), full, within).await?;
             let knows_until = if is_begun_here { goal.unwrap_or(begun.newest) } else { until(last.as_ref()) };
-            if !full && knows_until < begun.forgotten {
-                // The chain has what was forgotten since, and what follows wouldn't fit it.
+            let has_forgotten_text = knows_until < begun.forgotten;
+            let key = begun.key_id.map(KeyId).or_else(|| first_key(object.as_ref()?));
+            let needs_other_key = last.is_some() && key.is_some() && key != chain_key;
+            if !full && (has_forgotten_text || needs_other_key) {
                 (full, goal, is_begun_here) = (true, None, true);
                 continue;
             }
@@ -143,7 +149,7 @@ impl Client {
             if checked.header.last >= goal && checked.header.is_settled {
                 return Ok(Covered { revision: checked.header.last, is_current });
             }
-            (last, full) = (Some(checked), false);
+            (last, chain_key, full) = (Some(checked), key, false);
         }
     }
 
@@ -197,6 +203,37 @@ fn until(last: Option<&Checked>) -> u64 {
 async fn newest(place: &Place) -> Result<Option<Checked>, BackupError> {
     let Some(number) = place.list().await?.last().copied() else { return Ok(None) };
     read(place, number).await.map(Some)
+}
+
+/// The data key of the newest chain, or `None` if it needs several: older releases extended a chain after a rotation.
+async fn sole_key_of_newest_chain(place: &Place) -> Result<Option<KeyId>, BackupError> {
+    let numbers = place.list().await?;
+    let Some(newest) = numbers.last() else { return Ok(None) };
+    // A damaged object counts as a change of key: a new chain is the remedy for both.
+    let summary = async |number: u32| match place.summary(number).await {
+        Ok(summary) => Ok((summary.key, summary.header.previous.is_none())),
+        Err(PlaceError::Object { .. }) => Ok((None, false)),
+        Err(error) => Err(error),
+    };
+    let (key, _) = summary(*newest).await?;
+    // A cluster never returns to an earlier key, so bisection finds the first object with this one. Reading a whole
+    // chain of hourly backups would take thousands of requests.
+    let (mut low, mut high) = (0, numbers.len() - 1);
+    while low < high {
+        let middle = usize::midpoint(low, high);
+        if summary(numbers[middle]).await?.0 == key {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    for number in &numbers[low..] {
+        let (_, is_base) = summary(*number).await?;
+        if is_base {
+            return Ok(key);
+        }
+    }
+    Ok(None)
 }
 
 async fn read(place: &Place, number: u32) -> Result<Checked, BackupError> {

@@ -122,6 +122,8 @@ fn verify(folder: &Path, key: &Path, working: &Path) -> Result<String, String> {
         "last": archive.last().0,
         "cluster": verified.cluster,
         "digest": verified.digest.to_string(),
+        "keys": verified.chain.keys.iter().map(|key| key.0).collect::<Vec<_>>(),
+        "not_replayed": verified.not_replayed.iter().map(ToString::to_string).collect::<Vec<_>>(),
     });
     Ok(found.to_string())
 }

@@ -23,7 +23,8 @@ use std::io::{self, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tempfile::NamedTempFile;
-use zyflow_crypto::backup::{Checked, HEADER_BYTES, Header, ObjectError, check, number_in, object_name};
+use zyflow_crypto::KeyId;
+use zyflow_crypto::backup::{Checked, Header, ObjectError, PREFIX_BYTES, check, first_key, number_in, object_name};
 
 /// What a place begins with that is no folder.
 const S3_SCHEME: &str = "s3://";
@@ -84,6 +85,15 @@ pub enum Kept {
     Here,
     /// Another one has its name.
     Taken,
+}
+
+/// An object's unverified header, size and data key.
+#[derive(Debug)]
+pub(crate) struct Summary {
+    pub(crate) header: Header,
+    pub(crate) bytes: u64,
+    /// `None` if the object is damaged.
+    pub(crate) key: Option<KeyId>,
 }
 
 /// A folder or a store.
@@ -194,19 +204,24 @@ impl Place {
     /// # Errors
     /// It isn't there, can't be read, or has no header.
     pub async fn header(&self, number: u32) -> Result<(Header, u64), PlaceError> {
+        self.summary(number).await.map(|summary| (summary.header, summary.bytes))
+    }
+
+    /// Reads only the start of an object.
+    pub(crate) async fn summary(&self, number: u32) -> Result<Summary, PlaceError> {
         let (bytes, length) = match self {
             Self::Folder(folder) => beginning(&folder.join(object_name(number)))?,
             Self::Bucket { store, prefix, .. } => {
                 let key = key(prefix, number);
                 let length = store.head(&key).await.map_err(self.store_error())?.size;
-                let end = u64::try_from(HEADER_BYTES).unwrap_or(u64::MAX).min(length);
+                let end = u64::try_from(PREFIX_BYTES).unwrap_or(u64::MAX).min(length);
                 (store.get_range(&key, 0..end).await.map_err(self.store_error())?.to_vec(), length)
             }
         };
-        let header = bytes.as_slice().try_into().map_err(|_| ObjectError::Damaged("it is cut short"));
+        let header = bytes.first_chunk().ok_or(ObjectError::Damaged("it is cut short"));
         let header = header.and_then(Header::decode);
         let header = header.map_err(|source| PlaceError::Object { number, place: self.to_string(), source })?;
-        Ok((header, length))
+        Ok(Summary { header, bytes: length, key: first_key(&bytes) })
     }
 
     /// Keeps an object, unless another has its name. Afterwards it is there whole, also after a power cut.
@@ -283,8 +298,8 @@ fn beginning(path: &Path) -> Result<(Vec<u8>, u64), PlaceError> {
     let read = || {
         let file = File::open(path)?;
         let length = file.metadata()?.len();
-        let mut bytes = Vec::with_capacity(HEADER_BYTES);
-        file.take(u64::try_from(HEADER_BYTES).unwrap_or(u64::MAX)).read_to_end(&mut bytes)?;
+        let mut bytes = Vec::with_capacity(PREFIX_BYTES);
+        file.take(u64::try_from(PREFIX_BYTES).unwrap_or(u64::MAX)).read_to_end(&mut bytes)?;
         Ok((bytes, length))
     };
     read().map_err(file_error("read", path))

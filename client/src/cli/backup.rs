@@ -18,7 +18,7 @@ use std::ffi::OsString;
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
 use tempfile::TempDir;
-use zyflow_crypto::backup::{Checked, Header, object_name};
+use zyflow_crypto::backup::{ChainKeys, Checked, Header, object_name};
 use zyflow_machine::id::ClusterTime;
 
 #[derive(Debug, Subcommand)]
@@ -31,7 +31,7 @@ pub(super) enum BackupCommand {
         #[arg(long)]
         full: bool,
     },
-    /// List the files of a backup, and which revisions each holds.
+    /// List the files of a backup, which revisions each holds, and which data keys they need.
     List {
         /// Place of the backup: a folder, or `s3://BUCKET/PREFIX`.
         dest: String,
@@ -107,16 +107,16 @@ fn chain(error: &dyn std::error::Error) -> String {
 pub(super) async fn run(context: &Context, command: BackupCommand) -> Result<Report, Failure> {
     match command {
         BackupCommand::Create { dest, full } => create(context, &Place::parse(&dest)?, full).await,
-        BackupCommand::List { dest } => list(&Place::parse(&dest)?).await,
+        BackupCommand::List { dest } => list(context, &Place::parse(&dest)?).await,
         BackupCommand::Verify { dest, key: None } => {
-            let (mut items, mut last) = (Vec::new(), 0);
+            let (place, mut numbers, mut last) = (Place::parse(&dest)?, Vec::new(), 0);
             let found = |found: &Checked| {
-                items.push(shown(&found.header, found.bytes));
+                numbers.push(found.header.number);
                 last = found.header.last;
             };
-            verify_outside(&Place::parse(&dest)?, found).await?;
-            context.remark(&format!("{}, undamaged, up to revision {last}", count_of(&items, "object")));
-            Ok(Output::List { columns: COLUMNS, items, revision: None }.into())
+            verify_outside(&place, found).await?;
+            context.remark(&format!("{}, undamaged, up to revision {last}", count_of(&numbers, "object")));
+            describe(context, &place, &numbers).await
         }
         BackupCommand::Verify { dest, key: Some(key) } => {
             let (folder, _fetched) = folder(&Place::parse(&dest)?).await?;
@@ -191,14 +191,33 @@ async fn create(context: &Context, place: &Place, full: bool) -> Result<Report, 
     Ok(Report { output: Output::List { columns, items, revision: None }, failure })
 }
 
-async fn list(place: &Place) -> Result<Report, Failure> {
-    let mut items = Vec::new();
-    for number in place.list().await? {
-        let (header, bytes) = place.header(number).await?;
-        items.push(shown(&header, bytes));
-    }
-    if items.is_empty() {
+async fn list(context: &Context, place: &Place) -> Result<Report, Failure> {
+    let numbers = place.list().await?;
+    if numbers.is_empty() {
         return Err(BackupError::Empty(place.to_string()).into());
+    }
+    describe(context, place, &numbers).await
+}
+
+/// Lists these objects, and names the data keys that each chain needs.
+async fn describe(context: &Context, place: &Place, numbers: &[u32]) -> Result<Report, Failure> {
+    let mut objects = Vec::new();
+    for number in numbers {
+        objects.push(place.summary(*number).await?);
+    }
+    let mut items = Vec::new();
+    for chain in objects.chunk_by(|_, next| next.header.previous.is_some()) {
+        let needed = ChainKeys {
+            first: chain[0].header.number,
+            last: chain[chain.len() - 1].header.number,
+            keys: chain.iter().filter_map(|object| object.key).collect(),
+        };
+        context.remark(&needed.to_string());
+        for object in chain {
+            let mut item = shown(&object.header, object.bytes);
+            item["keys"] = needed.keys.iter().map(|key| key.0).collect();
+            items.push(item);
+        }
     }
     Ok(Output::List { columns: COLUMNS, items, revision: None }.into())
 }

@@ -6,6 +6,7 @@ use super::report::{Failure, Output, Report};
 use crate::code::Code;
 use clap::Subcommand;
 use serde_json::{Value, json};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use zyflow_api::v1;
 use zyflow_api::v1::data_keys_response::{Key, Node};
@@ -17,8 +18,8 @@ pub(super) enum KeyCommand {
     Status,
     /// Change to a new data key, while the cluster runs.
     Rotate {
-        /// File with the new key; created if it doesn't exist. Keep it with your backups: new ones can only be read with it [default:
-        /// data-DATE.key].
+        /// File with the new key; created if it doesn't exist. New backups need it: store it safely, apart from them
+        /// [default: data-DATE.key].
         #[arg(long = "key", value_name = "FILE")]
         file: Option<PathBuf>,
     },
@@ -46,6 +47,16 @@ async fn rotate(context: &Context, file: &Path) -> Result<Report, Failure> {
     if !file.exists() {
         create_key_file(file).map_err(failed)?;
     }
+    if let Some(repository) = enclosing_repository(file) {
+        // A closed stderr must not stop the rotation.
+        let _ = writeln!(
+            std::io::stderr(),
+            "warning: {} is inside the git repository {}. It decrypts all of the cluster's data: move it out, and do \
+             not commit it",
+            file.display(),
+            repository.display()
+        );
+    }
     let text = key_file_text(file).map_err(failed)?;
     let id = parse_key_text(&text).map_err(|problem| Failure::new(Code::Usage, problem.to_owned()))?.id().0;
     if before.nodes.iter().all(|node| node.active == id) {
@@ -63,10 +74,15 @@ async fn rotate(context: &Context, file: &Path) -> Result<Report, Failure> {
     let item = json!({
         "key": id,
         "file": std::path::absolute(file).unwrap_or_else(|_| file.to_owned()).display().to_string(),
-        "then": "keep this file with the backups: those made from now on can only be read with it. Then replace the key file of each node with \
-                 it; the node reads it without a restart, and deletes the old key once nothing needs it",
+        "then": "store this file safely, apart from the backups: new backups need it, and older ones need a copy of the old key. \
+                 Run `zyflow backup create`, then replace the key file of each node with this one; no restart is needed",
     });
     Ok(Output::One { item, revision: None }.into())
+}
+
+/// The root of the git worktree that contains `file`. Works without git installed.
+fn enclosing_repository(file: &Path) -> Option<PathBuf> {
+    file.canonicalize().ok()?.ancestors().find(|folder| folder.join(".git").exists()).map(Path::to_owned)
 }
 
 fn shown(found: &v1::DataKeysResponse) -> Report {

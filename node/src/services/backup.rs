@@ -161,6 +161,8 @@ impl BackupService {
         let begun = self.tables.begin_backup(after, OBJECT_BYTES)?;
         let newest = self.tables.applied().borrow().0;
         let (last, newest) = begun.as_ref().map_or((newest, newest), |begun| (begun.last().0, begun.newest().0));
+        // One key for the whole object, even if a rotation happens meanwhile.
+        let ring = self.ring.pinned();
         let told = Begun {
             node_id: self.about.node,
             last,
@@ -168,14 +170,15 @@ impl BackupService {
             current: is_current,
             nothing_new: begun.is_none(),
             forgotten: self.tables.forgotten().0,
+            key_id: Some(ring.active().id().0),
         };
         sink.send(Item::Begun(told)).map_err(BackupError::Write)?;
-        begun.map_or(Ok(()), |begun| self.write(begun, sink))
+        begun.map_or(Ok(()), |begun| self.write(begun, &ring, sink))
     }
 
-    fn write(&self, begun: BegunBackup, sink: &mut Sink) -> Result<(), BackupError> {
+    fn write(&self, begun: BegunBackup, ring: &KeyRing, sink: &mut Sink) -> Result<(), BackupError> {
         let About { lineage, cluster, .. } = &*self.about;
-        let sealing = Sealing { ring: &self.ring, lineage, cluster, made_ms: wall_clock_ms() };
+        let sealing = Sealing { ring, lineage, cluster, made_ms: wall_clock_ms() };
         let (header, _hash) = begun.write(sink, &sealing)?;
         info!(number = header.number, first = header.first, last = header.last, "an object of a backup was read");
         Ok(())

@@ -19,9 +19,12 @@
 //!
 //! Deliberately not here: what is sealed, and where objects are kept.
 
+use std::collections::BTreeSet;
+use std::fmt;
 use std::io::{self, Read, Write};
 
-use crate::envelope::Lineage;
+use crate::envelope::{Lineage, key_id_of};
+use crate::key::KeyId;
 
 /// What each object begins with.
 const MAGIC: &[u8; 8] = b"zybackup";
@@ -31,6 +34,9 @@ const FORMAT: u16 = 1;
 
 /// Bytes of a header.
 pub const HEADER_BYTES: usize = 112;
+
+/// Bytes of an object that [`first_key`] needs: the header, a chunk length, and an envelope up to its key id.
+pub const PREFIX_BYTES: usize = HEADER_BYTES + 4 + 7;
 
 /// Bytes of a trailer.
 pub const TRAILER_BYTES: usize = blake3::OUT_LEN;
@@ -208,9 +214,51 @@ pub fn may_begin(header: &Header) -> Result<(), ObjectError> {
 /// # Errors
 /// Any byte is wrong, missing or too many, or can't be read.
 pub fn check(object: impl Read) -> Result<Checked, ObjectError> {
-    let mut reader = Frames::open(object)?;
-    while reader.next_chunk()?.is_some() {}
-    reader.checked()
+    check_with_keys(object).map(|(checked, _)| checked)
+}
+
+/// Like [`check`], and also returns the data keys that the object's chunks are encrypted with.
+///
+/// # Errors
+/// See [`check`].
+pub fn check_with_keys(object: impl Read) -> Result<(Checked, BTreeSet<KeyId>), ObjectError> {
+    let (mut reader, mut keys) = (Frames::open(object)?, BTreeSet::new());
+    while let Some(chunk) = reader.next_chunk()? {
+        keys.extend(key_id_of(&chunk));
+    }
+    Ok((reader.checked()?, keys))
+}
+
+/// The data key of an object's first chunk, from its first [`PREFIX_BYTES`]. Nothing is verified.
+#[must_use]
+pub fn first_key(object: &[u8]) -> Option<KeyId> {
+    key_id_of(object.get(HEADER_BYTES + 4..)?)
+}
+
+/// The extent of a chain, and the data keys that restoring it needs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ChainKeys {
+    /// The number of its base.
+    pub first: u32,
+    /// The number of its last object.
+    pub last: u32,
+    /// The keys of all its objects.
+    pub keys: BTreeSet<KeyId>,
+}
+
+impl fmt::Display for ChainKeys {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "the chain {}", object_name(self.first))?;
+        if self.last != self.first {
+            write!(f, " to {}", object_name(self.last))?;
+        }
+        let keys: Vec<String> = self.keys.iter().map(KeyId::to_string).collect();
+        match keys.as_slice() {
+            [] => write!(f, " names no data key"),
+            [key] => write!(f, " needs data key {key}"),
+            keys => write!(f, " needs data keys {}", keys.join(" and ")),
+        }
+    }
 }
 
 /// Writes an object chunk by chunk.

@@ -2,11 +2,13 @@
 //!
 //! Needs no key: the trailers and the chain are looked at here, what is sealed in [`super::replay`].
 
+use std::collections::BTreeSet;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
 use fs_err as fs;
-use zyflow_crypto::backup::{self, Checked, number_in, object_name};
+use zyflow_crypto::backup::{self, ChainKeys, Checked, number_in, object_name};
+use zyflow_crypto::{KeyId, KeyRing};
 use zyflow_machine::id::Revision;
 
 use super::BackupError;
@@ -18,6 +20,8 @@ pub struct Object {
     pub path: PathBuf,
     /// What it says of itself, its hash and its length.
     pub checked: Checked,
+    /// The data keys that it is encrypted with.
+    pub keys: BTreeSet<KeyId>,
 }
 
 impl Object {
@@ -57,7 +61,8 @@ impl Archive {
             let name = object_name(number);
             let path = dir.join(&name);
             let file = fs::File::open(&path).map_err(BackupError::file("open", &path))?;
-            let checked = backup::check(BufReader::with_capacity(1 << 20, file)).map_err(BackupError::object(&name))?;
+            let (checked, keys) =
+                backup::check_with_keys(BufReader::with_capacity(1 << 20, file)).map_err(BackupError::object(&name))?;
             if checked.header.number != number {
                 return Err(BackupError::damaged(&name, "it has the number of another one"));
             }
@@ -66,7 +71,7 @@ impl Archive {
                 None => backup::may_begin(&checked.header),
             }
             .map_err(BackupError::object(&name))?;
-            objects.push(Object { path, checked });
+            objects.push(Object { path, checked, keys });
         }
         if objects.is_empty() {
             return Err(BackupError::Empty { dir: dir.to_owned() });
@@ -90,5 +95,21 @@ impl Archive {
     #[must_use]
     pub fn chains(&self) -> Vec<&[Object]> {
         self.objects.chunk_by(|_, next| next.checked.header.previous.is_some()).collect()
+    }
+}
+
+/// The data keys that `chain` needs.
+pub(super) fn keys_of(chain: &[Object]) -> ChainKeys {
+    let number = |object: Option<&Object>| object.map_or(0, |object| object.checked.header.number);
+    let keys = chain.iter().flat_map(|object| &object.keys).copied().collect();
+    ChainKeys { first: number(chain.first()), last: number(chain.last()), keys }
+}
+
+/// Fails if `ring` lacks a key that `chain` needs.
+pub(super) fn require_keys(chain: &[Object], ring: &KeyRing) -> Result<(), BackupError> {
+    let chain = keys_of(chain);
+    match chain.keys.iter().copied().find(|key| !ring.has(*key)) {
+        Some(missing) => Err(BackupError::MissingKey { chain, missing }),
+        None => Ok(()),
     }
 }

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
-use zyflow_crypto::backup::ObjectError;
-use zyflow_crypto::{LocalKeyError, OpenError, SealError};
+use zyflow_crypto::backup::{ChainKeys, ObjectError};
+use zyflow_crypto::{KeyId, LocalKeyError, OpenError, SealError};
 use zyflow_machine::id::Revision;
 
 use super::Moment;
@@ -50,6 +50,14 @@ pub enum BackupError {
         name: String,
         /// What is wrong.
         reason: String,
+    },
+    /// The key file lacks a key that a chain needs.
+    #[error("{chain}, but the key file lacks key {missing}. One file can hold several keys, the newest first")]
+    MissingKey {
+        /// The chain, with all the keys that it needs.
+        chain: ChainKeys,
+        /// The first of them that is missing.
+        missing: KeyId,
     },
     /// A chunk doesn't open.
     #[error("chunk {chunk} of object {name} doesn't open with this key")]

@@ -10,6 +10,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use rusqlite::{Connection, OptionalExtension};
+use zyflow_crypto::backup::ChainKeys;
 use zyflow_crypto::{KeyRing, LocalKey};
 use zyflow_machine::Digest;
 use zyflow_machine::event::Event;
@@ -18,7 +19,7 @@ use zyflow_machine::forget::is_left_of;
 use zyflow_machine::id::{ClusterTime, EventId, RecordId, Revision};
 use zyflow_machine::record::{CLIENTS, Record, Restore, Retention};
 
-use super::archive::{Archive, Object};
+use super::archive::{Archive, Object, keys_of, require_keys};
 use super::object::Reader;
 use super::{BackupError, object};
 use crate::tables::{Body, Codec, Row, TravellingVersion, chain};
@@ -62,23 +63,43 @@ pub struct Verified {
     pub digest: Digest,
     /// The cluster that it was made of, when its last object was made.
     pub cluster: String,
+    /// The newest chain that can be restored.
+    pub chain: ChainKeys,
+    /// Older chains that were not replayed because a key is missing, oldest first.
+    pub not_replayed: Vec<ChainKeys>,
 }
 
 impl Archive {
-    /// Replays every chain; `working` is a folder for what is needed meanwhile. Says what the newest chain holds, and counts all.
+    /// Replays the newest complete chain, and every older one that `ring` has the keys for. `working` is a folder for
+    /// temporary files. The counts cover all replayed chains; the rest describes the newest.
     ///
     /// # Errors
-    /// Anything in it is not what was backed up, or the key is another.
+    /// A chain differs from what was backed up, or `ring` cannot restore the newest state.
     pub fn verify(&self, ring: &KeyRing, working: &Path) -> Result<Verified, BackupError> {
-        let (mut objects, mut versions, mut newest) = (0, 0, None);
-        for chain in self.chains() {
-            let replayed = replay(chain, ring, working, None)?;
-            objects += chain.len();
-            versions += replayed.versions;
-            newest = replayed.end.map(|end| (end, replayed.oldest, replayed.cluster)).or(newest);
+        let (mut objects, mut versions, mut newest, mut not_replayed) = (0, 0, None, Vec::new());
+        for chain in self.chains().into_iter().rev() {
+            match replay(chain, ring, working, None) {
+                Ok(replayed) => {
+                    objects += chain.len();
+                    versions += replayed.versions;
+                    newest =
+                        newest.or(replayed.end.map(|end| (end, replayed.oldest, replayed.cluster, keys_of(chain))));
+                }
+                Err(BackupError::MissingKey { chain, .. }) if newest.is_some() => not_replayed.insert(0, chain),
+                Err(error) => return Err(error),
+            }
         }
-        let (end, oldest, cluster) = newest.ok_or(BackupError::Unsettled)?;
-        Ok(Verified { objects, versions, oldest, newest: end.revision, digest: end.digest, cluster })
+        let (end, oldest, cluster, chain) = newest.ok_or(BackupError::Unsettled)?;
+        Ok(Verified {
+            objects,
+            versions,
+            oldest,
+            newest: end.revision,
+            digest: end.digest,
+            cluster,
+            chain,
+            not_replayed,
+        })
     }
 }
 
@@ -120,6 +141,7 @@ pub(super) fn replay(
     working: &Path,
     wanted: Option<Moment>,
 ) -> Result<Replayed, BackupError> {
+    require_keys(chain, ring)?;
     let oldest = Revision(chain.first().map_or(0, |base| base.checked.header.oldest));
     let mut replay = Replay {
         newest: Newest::create(working, ring)?,

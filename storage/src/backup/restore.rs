@@ -137,7 +137,14 @@ fn choose<'a>(
 ) -> Result<(&'a [Object], Replayed, State), BackupError> {
     let mut refused = None;
     for chain in archive.chains().into_iter().rev() {
-        let replayed = replay(chain, ring, working, to)?;
+        let replayed = match replay(chain, ring, working, to) {
+            // An older chain may hold the requested moment too. It is never a substitute for the newest state.
+            Err(error @ BackupError::MissingKey { .. }) if to.is_some() => {
+                refused = Some(error);
+                continue;
+            }
+            replayed => replayed?,
+        };
         match cut_of(&replayed, to) {
             Ok(cut) => {
                 refuse_undone(&replayed, cut.revision)?;
@@ -145,8 +152,9 @@ fn choose<'a>(
             }
             // The newest chain says what is too new, the oldest one what is too old.
             Err(error @ BackupError::TooNew { .. }) => {
-                let too_old = refused.filter(|refused| matches!(refused, BackupError::TooOld { .. }));
-                return Err(too_old.unwrap_or(error));
+                let of_newer_chain = refused
+                    .filter(|refused| matches!(refused, BackupError::TooOld { .. } | BackupError::MissingKey { .. }));
+                return Err(of_newer_chain.unwrap_or(error));
             }
             Err(error) => refused = Some(error),
         }

@@ -322,8 +322,11 @@ fn another_key_or_another_history_is_refused() {
     fill(&mut backed);
     backed.all(OBJECT_BYTES);
     let (archive, working) = (Archive::open(backed.dir.path()).unwrap(), tempfile::tempdir().unwrap());
-    let stranger = KeyRing::new(DataKey::new(KeyId(2), zeroize::Zeroizing::new([8; 32])));
-    let error = archive.verify(&stranger, working.path()).unwrap_err();
+    let stranger = |id| KeyRing::new(DataKey::new(id, zeroize::Zeroizing::new([8; 32])));
+    let own = ring().active().id();
+    let error = archive.verify(&stranger(KeyId(2)), working.path()).unwrap_err();
+    assert!(matches!(error, BackupError::MissingKey { missing, .. } if missing == own), "{error}");
+    let error = archive.verify(&stranger(own), working.path()).unwrap_err();
     assert!(matches!(error, BackupError::Open { chunk: 0, .. }), "{error}");
     let data = backed.dir.path().join("data");
     let other = RestorePlan { lineage: Lineage([1; 16]), ..plan(&data, None) };
