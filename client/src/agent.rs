@@ -48,6 +48,7 @@ use crate::error::ClientError;
 use crate::platform::{end_process, machine_name, make_private_folder};
 use crate::profile::Profile;
 use crate::renewal::{is_due, renew, renew_ended};
+use crate::user_dirs::{self, NoHome};
 use breakers::Breakers;
 use cluster::AgentCluster;
 use follow::Following;
@@ -132,16 +133,20 @@ impl Places {
     /// profile have a key each.
     #[must_use]
     pub fn of(profile: &Path, cluster: &str) -> Self {
-        let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-        let in_home = || std::env::home_dir().map(|home| home.join(".local/state"));
-        let folder = set("XDG_STATE_HOME").or_else(in_home);
-        let state = folder.unwrap_or_default().join("zyflow").join(cluster);
+        let state = user_dirs::state().unwrap_or_default().join("zyflow").join(cluster);
         Self {
             profile: profile.to_owned(),
             socket: state.join("agent.sock"),
             key: Profile::default_path().with_file_name(format!("agent-{cluster}.key")),
             state,
         }
+    }
+
+    /// Like [`Places::of`], but fails if the user has no home folder, instead of returning relative paths.
+    pub(crate) fn try_of(profile: &Path, cluster: &str) -> Result<Self, NoHome> {
+        user_dirs::config()?;
+        user_dirs::state()?;
+        Ok(Self::of(profile, cluster))
     }
 }
 

@@ -133,7 +133,8 @@ impl KeyPlace {
             Self::File(path) => path.clone(),
             Self::Usual => {
                 let name = format!("keys/{lineage}-{}.key", token.node_id);
-                Profile::default_path().with_file_name(name)
+                let no_home = |error| JoinError::File { path: name.as_str().into(), source: io::Error::other(error) };
+                Profile::try_default_path().map_err(no_home)?.with_file_name(&name)
             }
         };
         let failed = |source| JoinError::File { path: path.clone(), source };

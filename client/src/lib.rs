@@ -45,6 +45,7 @@ mod channel;
 mod node_config;
 mod pipeline;
 mod platform;
+mod user_dirs;
 mod usual_files;
 
 pub use client::Client;

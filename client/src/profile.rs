@@ -9,12 +9,16 @@
 //! ```
 //! Unknown keys are refused. Reading a profile reaches no network; certificates are checked when a client is made of it.
 
+use crate::user_dirs::{self, NoHome};
 use serde::{Deserialize, Serialize};
 use std::path::{Path, PathBuf};
 use zyflow_crypto::TlsFiles;
 
 /// Most endpoints in a profile: a cluster has a handful of nodes, and a wrong file shouldn't make us call thousands.
 pub const ENDPOINTS_MAX: usize = 64;
+
+/// The default profile, within the user's configuration folder.
+const DEFAULT_FILE: &str = "zyflow/client.toml";
 
 /// A checked profile; its paths are absolute, or relative to the current folder.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,12 +90,17 @@ impl Profile {
         Ok(profile)
     }
 
-    /// Where a profile is looked for if none is named: `zyflow/client.toml` in the user's configuration folder.
+    /// The default profile: `zyflow/client.toml` in the user's configuration folder.
+    ///
+    /// The path is relative if the user has no home folder. Do not write a key there.
     #[must_use]
     pub fn default_path() -> PathBuf {
-        let set = |name: &str| std::env::var_os(name).filter(|value| !value.is_empty()).map(PathBuf::from);
-        let folder = set("XDG_CONFIG_HOME").or_else(|| set("HOME").map(|home| home.join(".config")));
-        folder.unwrap_or_default().join("zyflow/client.toml")
+        Self::try_default_path().unwrap_or_else(|NoHome| DEFAULT_FILE.into())
+    }
+
+    /// Like [`Profile::default_path`], but fails if the user has no home folder.
+    pub(crate) fn try_default_path() -> Result<PathBuf, NoHome> {
+        Ok(user_dirs::config()?.join(DEFAULT_FILE))
     }
 
     /// The certificate files.

@@ -6,7 +6,6 @@ use crate::agent::{self, AgentError, Places, connect, service};
 use crate::code::Code;
 use crate::error::ClientError;
 use crate::platform::Signals;
-use crate::profile::Profile;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use std::io::Write as _;
@@ -62,10 +61,10 @@ pub(super) async fn run(context: &Context, command: AgentCommand) -> Result<Repo
 
 /// Where the agent of the profile has its files.
 fn places(context: &Context) -> Result<Places, Failure> {
-    let path = context.global.profile.clone().unwrap_or_else(Profile::default_path);
+    let path = context.profile_path()?;
     let absolute =
         std::path::absolute(&path).map_err(|error| Failure::new(Code::File, format!("{}: {error}", path.display())))?;
-    Ok(Places::of(&absolute, &context.profile()?.cluster))
+    Ok(Places::try_of(&absolute, &context.profile()?.cluster)?)
 }
 
 /// The agent of this machine, if it runs.

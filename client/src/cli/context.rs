@@ -96,6 +96,11 @@ impl Context {
         Read { at: None, ..self.read() }
     }
 
+    /// The path of `--profile`, or else the default one, for a command that stores keys.
+    pub(super) fn profile_path(&self) -> Result<PathBuf, Failure> {
+        Ok(self.global.profile.clone().map_or_else(Profile::try_default_path, Ok)?)
+    }
+
     pub(super) fn profile(&self) -> Result<Profile, Failure> {
         if self.hosted.is_some() {
             // A profile on the node's machine is somebody else's.

@@ -43,7 +43,7 @@ pub(super) struct CreateArgs {
 }
 
 pub(super) async fn run(context: &Context, args: CreateArgs) -> Result<Report, Failure> {
-    let profile = context.global.profile.clone().unwrap_or_else(Profile::default_path);
+    let profile = context.profile_path()?;
     let zyflowd = find_zyflowd().map_err(|error| Failure::new(Code::Dev, error.to_string()))?;
     let admin = args.admin.unwrap_or_else(own_name);
     let wanted = NewCluster {

@@ -9,7 +9,6 @@ use super::{agent, checkout};
 use crate::client::Client;
 use crate::code::Code;
 use crate::invited::accept;
-use crate::profile::Profile;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 use std::path::{Path, PathBuf};
@@ -151,7 +150,7 @@ pub(super) async fn accept_link(context: &Context, args: JoinArgs) -> Result<Rep
     }
     let invitation: Invitation =
         text.parse().map_err(|error: TokenError| Failure::new(Code::Usage, error.to_string()))?;
-    let path = context.global.profile.clone().unwrap_or_else(Profile::default_path);
+    let path = context.profile_path()?;
     let end = Instant::now() + args.wait;
     let made = join::let_in(end, || accept(&invitation, &path, context.within())).await?;
     let mut item = json!({

@@ -3,6 +3,7 @@
 use crate::code::Code;
 use crate::dev::DevError;
 use crate::error::ClientError;
+use crate::user_dirs::NoHome;
 use serde_json::Value;
 use zyflow_machine::id::Revision;
 use zyflow_machine::outcome::{Outcome, Reject};
@@ -59,6 +60,12 @@ impl Failure {
     /// A failure.
     pub fn new(code: Code, message: impl Into<String>) -> Self {
         Self { code, message: message.into() }
+    }
+}
+
+impl From<NoHome> for Failure {
+    fn from(error: NoHome) -> Self {
+        Self::new(Code::Usage, error.to_string())
     }
 }
 
