@@ -6,35 +6,14 @@ cd "$(dirname "$0")"
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/zyflow"
 export CARGO_TARGET_DIR="${CARGO_TARGET_DIR:-$cache/target}"
 export CCACHE_DIR="${CCACHE_DIR:-$cache/ccache}"
-deny_version=0.20.2
+export PATH="$cache/tools/bin:$PATH:/usr/sbin:/sbin"
 pgo=no
 
 say() { printf '\033[1m==> %s\033[0m\n' "$*" >&2; }
 die() { printf 'x: %s\n' "$*" >&2; exit 1; }
 
-# name of a command or file that shows a package is there -> Debian package
-needs=(
-  "g++:g++" "clang++:clang" "ccache:ccache" "mold:mold" "openssl:openssl" "git:git" "pkg-config:pkg-config"
-  "mkfs.ext4:e2fsprogs" "mount:mount" "redis-server:redis-server" "xz:xz-utils" "ip:iproute2"
-)
-
-# The names that clang-sys looks for; libclang-cpp.so.14, which comes with other packages, is none of them.
-libclang() { find /usr/lib -maxdepth 4 \( -name 'libclang.so' -o -name 'libclang-[0-9]*.so' \) -print -quit 2>/dev/null | grep -q .; }
-
-setup() {
-  command -v cargo >/dev/null || die "cargo is missing: install Rust 1.95 or newer (https://rustup.rs), then run ./x again"
-  local missing=() need
-  for need in "${needs[@]}"; do command -v "${need%%:*}" >/dev/null || missing+=("${need##*:}"); done
-  libclang || missing+=(libclang-dev)
-  if [ "${#missing[@]}" -gt 0 ]; then
-    command -v apt-get >/dev/null || die "these are missing, please install them: ${missing[*]}"
-    local sudo=(); [ "$(id -u)" = 0 ] || sudo=(sudo)
-    say "installing ${missing[*]}"
-    "${sudo[@]}" apt-get update -qq
-    DEBIAN_FRONTEND=noninteractive "${sudo[@]}" apt-get install -y -qq --no-install-recommends "${missing[@]}" >&2
-  fi
-  mkdir -p "$cache" "$CARGO_TARGET_DIR" "$CCACHE_DIR"
-}
+# shellcheck source=deploy/tools.sh
+source deploy/tools.sh
 
 # Cargo never deletes a build. Where little room is left, those of our own crates go, and the libraries stay.
 room() {
@@ -48,19 +27,38 @@ room() {
 
 # A change of CXX compiles RocksDB again, so it names a copy that every checkout shares.
 build_env() {
+  mkdir -p "$cache" "$CARGO_TARGET_DIR" "$CCACHE_DIR"
   cmp -s deploy/rocksdb-cxx "$cache/c++" || install -m 755 deploy/rocksdb-cxx "$cache/c++"
   install -C -m 644 deploy/rocksdb-crc32c.cc "$cache"
-  export CC="ccache gcc" CXX="$cache/c++"
-  export RUSTFLAGS="${RUSTFLAGS:--C link-arg=-fuse-ld=mold}"
+  export CXX="$cache/c++"
+  if has ccache; then export CC="ccache gcc"; fi
+  if has mold; then RUSTFLAGS="${RUSTFLAGS:--C link-arg=-fuse-ld=mold}"; fi
+  # Bitcode lets `./x install` apply LTO to the dependencies of the demo and the tests (deploy/rustc-optimized).
+  [[ "${RUSTFLAGS:-}" == *embed-bitcode* ]] || RUSTFLAGS="${RUSTFLAGS:-} -C embed-bitcode=yes"
+  export RUSTFLAGS
   # Random tests begin at the same place each time, so that a failure is about the change; another number tries others.
   export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-1}"
 }
 
+# compile ARGS: runs Cargo with huge pages for rustc and clang, which saves them many page faults.
+compile() { MALLOC_CONF=thp:always,metadata_thp:always GLIBC_TUNABLES=glibc.malloc.hugetlb=1 cargo "$@"; }
+
+# stage NAME COMMAND...: runs the command, and prints its time. All times are repeated when the script ends.
+stage_times=()
+stage() {
+  local began=$SECONDS
+  say "$1"
+  trap 'printf "%s\n" "" "${stage_times[@]}" "$(clock "$SECONDS")  total" >&2' EXIT
+  "${@:2}"
+  stage_times+=("$(clock $((SECONDS - began)))  $1")
+  echo "${stage_times[-1]}" >&2
+}
+clock() { printf '%3d:%02d' $(($1 / 60)) $(($1 % 60)); }
+
 # Bundles the web console, which zyflowd takes in. Its files are replaced only where they differ, so that nothing is built again for nothing.
 console=node/web/console
 bundle() {
-  if ! command -v npm >/dev/null && ! command -v apt-get >/dev/null; then say "npm is missing, so the web console is left out"; return; fi
-  needs=("npm:npm"); setup
+  want npm:npm || { say "npm is missing, so the web console is left out"; return; }
   if [ ! "$console/node_modules/.package-lock.json" -nt "$console/package-lock.json" ]; then
     say "installing the console's packages"
     npm ci --prefix "$console" --ignore-scripts --no-audit --no-fund --loglevel=error >&2
@@ -71,51 +69,81 @@ bundle() {
 }
 # in_browser FOLDER ARGS: runs Node.js with Chromium, and with the programs that were built in that folder of the target.
 in_browser() {
-  needs=("npm:npm" "${CHROMIUM:-chromium}:chromium"); setup
+  need npm:npm "${CHROMIUM:-chromium}:chromium"
   ZYFLOW_PROGRAMS="$CARGO_TARGET_DIR/$1" ZYFLOW_SCREENSHOTS="$CARGO_TARGET_DIR/screenshots" timeout --foreground 15m node "${@:2}"
 }
 console_tests() {
-  local file
-  say "the console in Chromium; screenshots go to $CARGO_TARGET_DIR/screenshots"
-  for file in "$console"/tests/*.test.js; do in_browser debug --test-reporter=spec "$file"; done
+  if ! want npm:npm "${CHROMIUM:-chromium}:chromium"; then
+    [ -z "${ZYFLOW_EXPECTED_SKIPS:-}" ] || die "unexpected skip: the console's tests need npm and Chromium"
+    say "SKIP the console's tests: they need npm and Chromium"
+    return
+  fi
+  say "screenshots go to $CARGO_TARGET_DIR/screenshots"
+  in_browser debug --test --test-concurrency=2 --test-reporter=spec "$console"/tests/*.test.js
 }
 
-deny() {
-  local root="$cache/tools"
-  if ! "$root/bin/cargo-deny" --version 2>/dev/null | grep -q "$deny_version"; then
-    say "installing cargo-deny $deny_version (once)"
-    CARGO_TARGET_DIR="$cache/tools-target" cargo install --quiet --debug --locked --root "$root" "cargo-deny@$deny_version" >&2
-    rm -rf "$cache/tools-target"
-  fi
-  PATH="$root/bin:$PATH" cargo deny --log-level warn check bans licenses sources
+# Seconds that each part of a first build takes on two cores (docs/figures.md#first-build), and a file that shows
+# that the part has been built.
+declare -A build_parts=(
+  [rocksdb]="270 debug/deps/liblibrocksdb_sys-*.rlib"
+  [client-libraries]="270 debug/deps/librmcp-*.rlib"
+  [node-libraries]="90 debug/deps/libredis-*.rlib"
+  [programs]="150 debug/zyflowd"
+  [tests]="330 debug/test-report"
+  [optimized-client]="180 install/debug/zyflow"
+  [optimized-node]="330 install/debug/zyflowd"
+)
+# estimate PART...: prints how long those parts take that have never been built.
+estimate() {
+  local part seconds file total=0
+  for part; do
+    read -r seconds file <<<"${build_parts[$part]}"
+    compgen -G "$CARGO_TARGET_DIR/$file" >/dev/null || total=$((total + seconds))
+  done
+  [ "$total" = 0 ] || say "first build: about $(((total + 30) / 60)) minutes on two cores (this machine has $(nproc))"
 }
 
-# before_build FOLDER NEXT: warns of a first build into that folder of the target; NEXT says what the command does after it.
-before_build() {
-  if [ ! -d "$CARGO_TARGET_DIR/$1/deps" ]; then
-    say "first build: RocksDB, SQLite and 400 Rust libraries, about 14 minutes on two cores; later builds take seconds"
-    say "then: $2"
-  fi
+# prepare_node [ARGS]: everything that zyflowd needs beyond the client. RocksDB is the longest step of a first build,
+# and Cargo would start it late, so it is built first, with Cargo's ARGS.
+prepare_node() {
+  need "${node_packages[@]}"
   bundle
+  compile build -p librocksdb-sys "$@"
 }
-# dev_binaries NEXT [ARGS]: builds both programs, and what cargo's ARGS name.
+
+# Selecting these packages gives the dependencies the same features as in the tests (tests/features).
+programs=(-p zyflow-node -p zyflow-client -p zyflow-features)
+
+# dev_binaries [ARGS]: builds both programs, and those of the packages that Cargo's ARGS select.
 dev_binaries() {
-  before_build debug "$1"
-  cargo build -p zyflow-node -p zyflow-client --bins "${@:2}"
+  estimate rocksdb client-libraries node-libraries programs
+  prepare_node
+  compile build "${programs[@]}" --bins "$@"
 }
-# release_binaries NEXT [EXAMPLE]: builds both programs optimised, and an example of tests/.
-release_binaries() {
-  before_build release "$1"
+# install_binaries ARGS: builds the programs that Cargo's ARGS select, optimized, in install/debug of the target folder.
+install_binaries() {
+  # Cargo rebuilds when the wrapper's path changes, so name it after its contents.
+  local wrapper
+  wrapper="$cache/rustc-optimized-$(sha256sum deploy/rustc-optimized | cut -c1-16)"
+  install -C -m 755 deploy/rustc-optimized "$wrapper"
+  RUSTC_WORKSPACE_WRAPPER="$wrapper" CARGO_INCREMENTAL=0 CARGO_BUILD_BUILD_DIR="$CARGO_TARGET_DIR" \
+    compile build --locked --target-dir "$CARGO_TARGET_DIR/install" "${programs[@]}" "$@" \
+    --config=profile.dev.package.openraft.{debug-assertions,overflow-checks}=false
+}
+# dist_binaries [PACKAGE...]: builds both programs with full LTO, and those of further packages.
+dist_binaries() {
+  [ -e "$CARGO_TARGET_DIR/dist/zyflowd" ] || say "first build with full LTO: half an hour or more on two cores"
+  prepare_node --profile dist
   if [ "$pgo" = yes ]; then
-    deploy/pgo.sh "$CARGO_TARGET_DIR/release" "${@:2}"
+    deploy/pgo.sh "$CARGO_TARGET_DIR/dist" "$@"
   else
-    cargo build --release -p zyflow-node -p zyflow-client --bins ${2:+-p zyflow-tests --example "$2"}
+    compile build --profile dist -p zyflow-node -p zyflow-client "${@/#/--package=}" --bins
   fi
 }
-# measure NAME ARGS: runs an example of tests/, built at once with the programs that it measures.
+# measure NAME ARGS: runs a benchmark of tests/bench, built together with the programs that it measures.
 measure() {
-  release_binaries "the measurements" "$1"
-  exec "$CARGO_TARGET_DIR/release/examples/$1" "${@:2}"
+  dist_binaries zyflow-bench
+  exec "$CARGO_TARGET_DIR/dist/zyflow-bench" "$@"
 }
 
 # The etcd in PATH, or else the newest one, built from its Go module.
@@ -128,30 +156,46 @@ find_etcd() {
   (cd "$cache/etcd" && echo 'module peer' >go.mod && go get go.etcd.io/etcd/server/v3@latest && go build -o etcd go.etcd.io/etcd/server/v3)
 }
 
-cmd_setup() { say "ready: C++ compilers, libclang, ccache and mold are there"; }
-cmd_demo() { dev_binaries "three nodes and five checkouts start, and you see what to try"; exec "$CARGO_TARGET_DIR/debug/zyflow" demo "$@"; }
+cmd_setup() { test_tools; want npm:npm "${CHROMIUM:-chromium}:chromium" || true; say "ready: the compilers and the test tools are installed"; }
+cmd_demo() { dev_binaries; exec "$CARGO_TARGET_DIR/debug/zyflow" demo "$@"; }
 cmd_install() {
-  local folder="${1:-$HOME/.local/bin}" program
-  release_binaries "zyflow and zyflowd are copied to $folder"
-  mkdir -p "$folder"
+  local folder="" names=(zyflow zyflowd) next="zyflow demo" built="$CARGO_TARGET_DIR/install/debug" word
+  for word; do
+    case "$word" in
+      --client) names=(zyflow); next="zyflow join LINK FOLDER" ;;
+      -*) die "unknown option $word: use ./x install [--client] [DIR]" ;;
+      *) [ -z "$folder" ] || die "more than one folder: use ./x install [--client] [DIR]"; folder="$word" ;;
+    esac
+  done
+  folder="${folder:-$HOME/.local/bin}"
+  if ! mkdir -p "$folder" || [ ! -w "$folder" ]; then die "cannot write to $folder: name another folder"; fi
+  folder="$(realpath -s "$folder")"
+  if [ "$pgo" = yes ]; then
+    dist_binaries; built="$CARGO_TARGET_DIR/dist"
+  elif [ "${names[*]}" = zyflow ]; then
+    estimate client-libraries optimized-client
+    install_binaries --bin zyflow
+  else
+    estimate rocksdb client-libraries node-libraries optimized-client optimized-node
+    prepare_node
+    install_binaries --bins
+  fi
   # A running program can't be written over: `install` puts a new file in its place.
-  for program in zyflow zyflowd; do install -m 755 "$CARGO_TARGET_DIR/release/$program" "$folder/$program"; done
-  say "installed zyflow and zyflowd in $folder"
+  for word in "${names[@]}"; do install -m 755 "$built/$word" "$folder/$word"; done
+  say "installed in $folder: ${names[*]}"
   case ":$PATH:" in
-    *":$folder:"*) say "try: zyflow demo" ;;
-    *) say "$folder isn't in your PATH; try: export PATH=\"$folder:\$PATH\"; zyflow demo" ;;
+    *":$folder:"*) say "try: $next" ;;
+    *) say "$folder isn't in your PATH; try: export PATH=\"$folder:\$PATH\"; $next" ;;
   esac
 }
 # A Debian package, a tar file and a container image, in DIR.
 cmd_package() {
-  needs=("umoci:umoci" "dpkg-deb:dpkg" "npm:npm"); setup
+  need umoci:umoci dpkg-deb:dpkg npm:npm
   local out="${1:-$CARGO_TARGET_DIR/package}" version pages="$CARGO_TARGET_DIR/pages"
   version="$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Cargo.toml)"
-  release_binaries "they are packed" pages
-  # Apart: beside an example, cargo would give zyflowd the failpoints that jepsen's tests ask for.
-  cargo build --release -p zyflow-jepsen --bins
-  "$CARGO_TARGET_DIR/release/examples/pages" "$pages"
-  deploy/package.sh "$version" "$CARGO_TARGET_DIR/release" "$pages" "$out"
+  dist_binaries zyflow-jepsen zyflow-bench
+  "$CARGO_TARGET_DIR/dist/zyflow-bench" pages "$pages"
+  deploy/package.sh "$version" "$CARGO_TARGET_DIR/dist" "$pages" "$out"
 }
 # The same commands, with programs that are optimised by a profile.
 cmd_pgo() {
@@ -175,48 +219,81 @@ cmd_portable() {
     target="$arch-unknown-linux-musl"
     if command -v rustup >/dev/null; then rustup --quiet target add "$target"; fi
     say "zyflow for $target"
-    env -u CC -u CXX -u RUSTFLAGS PYTHONPATH="$tools" PATH="$tools/bin:$PATH" CARGO_PROFILE_RELEASE_STRIP=true \
-      cargo-zigbuild zigbuild --release --locked -p zyflow-client --bin zyflow --target "$target"
-    install -D -m 755 "$CARGO_TARGET_DIR/$target/release/zyflow" "$out/$arch/zyflow"
+    env -u CC -u CXX -u RUSTFLAGS PYTHONPATH="$tools" PATH="$tools/bin:$PATH" CARGO_PROFILE_DIST_STRIP=true \
+      cargo-zigbuild zigbuild --profile dist --locked -p zyflow-client --bin zyflow --target "$target"
+    install -D -m 755 "$CARGO_TARGET_DIR/$target/dist/zyflow" "$out/$arch/zyflow"
     say "it is $out/$arch/zyflow"
   done
 }
-# repeat_failures LOG: thousands of lines follow a test that failed early, so the beginning of what it said is repeated at the end.
-repeat_failures() {
-  awk -v all="$1" '
-    /^---- .* ----$/ { if (!failed++) print "\nThe tests that failed, from " all ":"; left = 40 }
-    /^(stack backtrace|failures):$/ { left = 0 }
-    left-- > 0' "$1"
+test_tools() {
+  need "${node_packages[@]}" git:git redis-server:redis-server xz:xz-utils
+  want mkfs.ext4:e2fsprogs mount:mount ip:iproute2 mkntfs:ntfs-3g vim:vim || say "tests that need them will be skipped"
+  cargo_tool cargo-nextest 0.9.132
 }
-# Cargo builds both programs with the tests, so that nothing is built twice.
+# Cargo builds the programs with the tests, so that nothing is built twice.
+build_tests() {
+  estimate rocksdb client-libraries node-libraries programs tests
+  prepare_node
+  compile test --workspace --no-run
+}
+# run_tests [ARGS]: runs nextest. Most tests wait for processes and timers, so two run on each core.
+run_tests() (
+  ZYFLOW_SKIP_LOG="$(mktemp)"
+  trap 'rm -f "$ZYFLOW_SKIP_LOG"' EXIT
+  export ZYFLOW_SKIP_LOG NEXTEST_TEST_THREADS="${NEXTEST_TEST_THREADS:-$(($(nproc) * 2))}"
+  cargo nextest run --workspace --color never "$@" 2>&1 | "$CARGO_TARGET_DIR/debug/test-report"
+)
+doctests() { cargo test --workspace --doc --quiet "$@"; }
 cmd_test() {
-  bundle
-  local log="$CARGO_TARGET_DIR/tests.log"
-  say "tests"
-  cargo test --workspace --no-fail-fast "$@" | tee "$log" || { repeat_failures "$log"; exit 101; }
-  [ $# -gt 0 ] || console_tests
+  local args=() run=run_tests
+  while [ $# -gt 0 ]; do
+    case "$1" in
+      --doc) run=doctests ;;
+      --test)
+        case "${2:?--test needs a name}" in
+          certificates_script | cluster | integration | report | services | sim) args+=(-E "binary($2)") ;;
+          # The other test files are modules of a crate's binary `integration`.
+          *) args+=(-E "binary(integration) & test(/^$2::/)") ;;
+        esac
+        shift ;;
+      *) args+=("$1") ;;
+    esac
+    shift
+  done
+  stage "test tools" test_tools
+  stage "build" build_tests
+  stage "tests" "$run" "${args[@]}"
+  if [ "${#args[@]}" = 0 ] && [ "$run" = run_tests ]; then
+    stage "doctests" doctests
+    stage "console tests" console_tests
+  fi
 }
-cmd_console() { dev_binaries "the console is tested"; console_tests; }
+cmd_console() { dev_binaries; console_tests; }
 cmd_bench() {
   case "${1:-}" in
-    --agents | --join | --rights | --files | --delays | --hangs | --overhead) measure "${1#--}" "${@:2}" ;;
-    # With an example, so that the libraries are those of the other measurements and need no second build.
-    --console) release_binaries "the measurements" overhead; in_browser release "$console/tests/bench.js" "${@:2}"; return ;;
+    --agents | --join | --rights | --files | --delays | --hangs | --overhead | --distance | --flapping) measure "${1#--}" "${@:2}" ;;
     --batches | --bounds | --overload | --large | --growth) measure limits "$@" ;;
     --vs) find_etcd; measure versus "${@:2}" ;;
-    --distance | --flapping) exec cargo run --release --quiet -p zyflow-raft --example "${1#--}" -- "${@:2}" ;;
+    --targets) cmd_test --profile targets --test-threads 1 "${@:2}"; return ;;
+    --console) dist_binaries zyflow-bench; in_browser dist "$console/tests/bench.js" "${@:2}"; return ;;
+    --dev) dev_binaries -p zyflow-bench; exec "$CARGO_TARGET_DIR/debug/zyflow-bench" "${@:2}" ;;
+    list) cat tests/bench/src/usage.txt; return ;;
+    [a-z]*) grep -q "^  $1 " tests/bench/src/usage.txt || die "no benchmark \`$1\`: see ./x bench list"; measure "$@" ;;
   esac
-  release_binaries "the measurements"
-  exec deploy/bench.sh "$CARGO_TARGET_DIR/release" "$@"
+  need redis-server:redis-server
+  # With the benchmark program, so that all benchmarks share one build.
+  dist_binaries zyflow-bench
+  exec deploy/bench.sh "$CARGO_TARGET_DIR/dist" "$@"
 }
 # Writers that compare before they set, N races; a lost update ends it with 1.
 cmd_races() { measure races "$@"; }
 # Certificates of minutes, new CAs and new data keys, so many minutes long.
 cmd_trust() { measure trust "$@"; }
-cmd_editors() { cargo build --workspace --bins --example editors; exec "$CARGO_TARGET_DIR/debug/examples/editors" "$@"; }
+cmd_editors() { cmd_bench --dev editors "$@"; }
 # [watch] [SECONDS] [SEED], or the arguments of jepsen.
 cmd_chaos() {
-  dev_binaries "the faults begin" -p zyflow-jepsen
+  want git:git mkfs.ext4:e2fsprogs mount:mount ip:iproute2 || say "faults that need them are left out"
+  dev_binaries -p zyflow-jepsen
   case "${1:-30}" in
     watch) set -- test --fault kill --workload watch --rate 2000 --seconds "${2:-30}" --seed "${3:-1}" ;;
     [0-9]*) set -- test --fault kill --seconds "${1:-30}" --seed "${2:-1}" ;;
@@ -225,9 +302,10 @@ cmd_chaos() {
 }
 # Nodes with bugs that are planted on purpose: is each of them found?
 cmd_selftest() {
-  cargo build -p zyflow-node --features planted
+  need git:git mkfs.ext4:e2fsprogs mount:mount ip:iproute2
+  dev_binaries --features zyflow-node/planted
   install -D "$CARGO_TARGET_DIR/debug/zyflowd" "$CARGO_TARGET_DIR/planted/zyflowd"
-  dev_binaries "bugs are planted" -p zyflow-jepsen
+  dev_binaries -p zyflow-jepsen
   exec "$CARGO_TARGET_DIR/debug/jepsen" self-test --planted "$CARGO_TARGET_DIR/planted/zyflowd" "$@"
 }
 # Random schedules of the rules of checkouts: how many, from which seed on. A twentieth as many are days of three people at work.
@@ -239,11 +317,12 @@ cmd_model() {
     cargo test --release --quiet -p zyflow-checkout --lib model::world::a_day -- --nocapture
 }
 # A whole cluster in simulated time, so many hours of it. As a release build: the seeds of `./x test` run with openraft's own assertions.
-cmd_sim() { bundle; ZYFLOW_SIM_HOURS="${1:-1}" cargo test --release --quiet -p zyflow-node -p zyflow-client -p zyflow-tests --test sim; }
+cmd_sim() { prepare_node --release; ZYFLOW_SIM_HOURS="${1:-1}" cargo test --release --quiet -p zyflow-node -p zyflow-client -p zyflow-tests --test sim; }
 # libFuzzer over parse, diff and merge, so many seconds each. Coverage by plain code generation flags: a stable compiler will do.
 cmd_fuzz() {
   local seconds="${1:-60}" host name found="$CARGO_TARGET_DIR/fuzz"
   host="$(rustc -vV | sed -n 's/^host: //p')"
+  need "${node_packages[@]}"
   say "building the fuzz targets"
   RUSTFLAGS="--cfg fuzzing -Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters \
     -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-coverage-trace-compares -Ccodegen-units=1 -Clink-arg=-lstdc++" \
@@ -255,30 +334,62 @@ cmd_fuzz() {
       -artifact_prefix="$found/$name-" "$found/$name" "tests/fuzz/seeds/$name" 2>&1 | grep -vE '^"|^###### '
   done
 }
+gate_tools() {
+  need promtool:prometheus shellcheck:shellcheck npm:npm
+  cargo_tool cargo-deny 0.19.0
+  prepare_node
+}
+check_sources() {
+  cargo fmt --all --check
+  "$console/node_modules/.bin/prettier" --check --log-level warn "$console"/{src,tests}
+  shellcheck x .ci/run deploy/rocksdb-cxx deploy/tools.sh deploy/rustc-optimized
+  cargo deny --log-level warn check bans licenses sources
+  (cd deploy/monitoring && promtool test rules alerts.test.yml)
+}
+check_docs() { RUSTDOCFLAGS="-D warnings" compile doc --workspace --all-features --no-deps --quiet; }
+# short_demo FOLDER: runs every step of the demo with the programs in that folder, outside the checkout.
+short_demo() { env -C / "$(realpath "$1")/zyflow" demo --once --edits 50 --editors 5s; }
 cmd_verify() {
   room
-  needs=("mkntfs:ntfs-3g" "promtool:prometheus"); setup
-  bundle
-  say "format"; cargo fmt --all --check; "$console/node_modules/.bin/prettier" --check --log-level warn "$console"/{src,tests}
-  say "clippy"; cargo clippy --workspace --all-targets --quiet -- -D warnings
-  cargo clippy -p zyflow-node --features planted --quiet -- -D warnings
+  stage "tools and RocksDB" gate_tools
+  stage "format, scripts, licences and alerts" check_sources
+  stage "clippy" compile clippy --workspace --all-targets --all-features -- -D warnings
+  stage "docs" check_docs
   cmd_test
-  say "docs"; RUSTDOCFLAGS="-D warnings" cargo doc --workspace --no-deps --quiet
-  say "cargo deny"; deny
-  say "alerts"; (cd deploy/monitoring && promtool test rules alerts.test.yml)
+  stage "demo" short_demo "$CARGO_TARGET_DIR/debug"
   say "verify: all green"
+}
+# Installs the last commit as `cargo install` does without --locked: with the newest dependencies that fit.
+fresh_install() {
+  local root="$CARGO_TARGET_DIR/fresh"
+  need "${node_packages[@]}"
+  compile install --git "file://$PWD" --rev "$(git rev-parse HEAD)" --force --root "$root" zyflow-client zyflow-node
+  "$root/bin/zyflow" demo --once
+}
+cmd_soak() {
+  stage "freshly resolved dependencies" fresh_install
+  [ "${1:-}" != --fresh ] || return 0
+  local seed="${1:-$RANDOM}"
+  stage "tests with seed $seed" env PROPTEST_RNG_SEED="$seed" ./x test
+  stage "speed targets" ./x bench --targets
+  stage "model" ./x model 100000 "$seed"
+  stage "simulation" ./x sim
 }
 cmd_help() {
   cat <<'HELP'
 ./x demo [--once]   three nodes on loopback with TLS and five checkouts; --once leads them through a script and exits 0 or 1
-./x install [DIR]   builds zyflow and zyflowd (release) and copies them to ~/.local/bin or DIR
+./x install [DIR]   builds zyflow and zyflowd (optimized) and copies them to ~/.local/bin or DIR
+./x install --client [DIR]  only zyflow, for a laptop that runs no node; needs no RocksDB
 ./x package [DIR]   a Debian package, a tar file and a container image (release build)
 ./x pgo install     also package and bench: with profile-guided optimisation, for which both programs are built twice
 ./x portable [DIR [ARCH...]]  zyflow alone as one static program, for machines that run an agent and no node (x86_64 aarch64)
-./x test            every test, doctests included
+./x test [FILTER]   every test, or those whose names contain FILTER; also takes the options of `cargo nextest run`
 ./x console         only the tests of the web console, in Chromium, with screenshots
-./x verify          the whole gate: format, clippy, tests, docs, cargo deny, tidy
+./x verify          the whole gate: format, licences, clippy, docs, tests and a short demo
+./x soak [SEED]     slow checks: freshly resolved dependencies (--fresh: only that), another seed, speed targets, model, simulation
 ./x bench           durable writes per second at 1, 64 and 256 clients (release build), then saves among 20 checkouts of 50 files
+./x bench [--dev] NAME  one benchmark of `./x bench list`; --dev uses the development build
+./x bench --targets the tests that have speed targets, one at a time, with those targets enforced
 ./x bench --vs etcd [S]  writes and reads beside etcd (the one in PATH, or built with Go), in turn, S seconds each (60)
 ./x bench --batches [N]  how fast N edits (1,000,000) are recorded in batches, and the bytes on disk for each
 ./x bench --bounds [S]  each figure beside its bound: the same load without the work that limits it, in turn, S seconds each (3)
@@ -312,5 +423,5 @@ HELP
 
 name="${1:-help}"; [ $# -gt 0 ] && shift
 declare -F "cmd_$name" >/dev/null || { cmd_help >&2; die "no command \`$name\`"; }
-[ "$name" = help ] || { setup; build_env; }
+[ "$name" = help ] || { client_tools; build_env; }
 "cmd_$name" "$@"

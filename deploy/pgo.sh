@@ -1,29 +1,28 @@
 #!/usr/bin/env bash
 # Builds zyflow and zyflowd with profile-guided optimisation and copies them to a folder: `./x pgo` calls it, with the environment of its builds.
 # A first build counts what it executes under the benchmarks and the demo; the second is optimised by these counts (docs/figures.md#pgo).
-# An example of tests/ can be built with them, from the same libraries.
+# The programs of further packages can be built with them, from the same libraries.
 set -euo pipefail
-out="${1:?usage: pgo.sh FOLDER [EXAMPLE]}"
-example="${2:-}"
+out="${1:?usage: pgo.sh FOLDER [PACKAGE...]}"
+packages=("${@:2}")
 
 say() { printf '\033[1m==> %s\033[0m\n' "$*" >&2; }
 
 host="$(rustc -vV | sed -n 's/^host: //p')"
-built="$CARGO_TARGET_DIR/$host/release"
+built="$CARGO_TARGET_DIR/$host/dist"
 profdata="$(rustc --print sysroot)/lib/rustlib/$host/bin/llvm-profdata"
 if [ ! -x "$profdata" ]; then
   command -v rustup >/dev/null || { echo "x: $profdata is missing: install Rust's component llvm-tools" >&2; exit 1; }
   rustup component add llvm-tools
 fi
 
-# build FLAG EXAMPLE. With --target, the flags don't reach build scripts and macros.
+# build FLAG. With --target, the flags don't reach build scripts and macros.
 build() {
-  RUSTFLAGS="$RUSTFLAGS -C $1" cargo build --release --target "$host" -p zyflow-node -p zyflow-client --bins ${2:+-p zyflow-tests --example "$2"}
+  RUSTFLAGS="$RUSTFLAGS -C $1" cargo build --profile dist --target "$host" -p zyflow-node -p zyflow-client --bins "${packages[@]/#/--package=}"
 }
 
 say "1 of 3: programs that count what they execute"
-# Any example turns on the same features of libraries, and a profile fits only the features that it was taken with. This one is small.
-build profile-generate "${example:+races}"
+build profile-generate
 
 # A profile is named after the programs that it is of: the same sources are trained once, and other sources never use it.
 mkdir -p "$CARGO_TARGET_DIR/pgo"
@@ -41,5 +40,5 @@ if [ ! -f "$profile" ]; then
 fi
 
 say "3 of 3: programs that are optimised by the profile"
-build "profile-use=$profile" "$example"
-for program in zyflow zyflowd ${example:+"examples/$example"}; do install -D -m 755 "$built/$program" "$out/$program"; done
+build "profile-use=$profile"
+for program in zyflow zyflowd "${packages[@]/zyflow-jepsen/jepsen}"; do install -D -m 755 "$built/$program" "$out/$program"; done

@@ -1,6 +1,5 @@
 //! `zyflow agent`: a folder on a machine that isn't a node, through what happens to a laptop.
 
-#[path = "agent/bad_input.rs"]
 mod bad_input;
 
 use std::path::{Path, PathBuf};

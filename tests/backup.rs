@@ -1,11 +1,8 @@
 //! A backup of a cluster under load, and a new cluster of it: real processes, checkouts and watchers included.
 
-#[path = "backup/drills.rs"]
 mod drills;
-#[path = "backup/s3.rs"]
 mod s3;
 
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
@@ -97,7 +94,7 @@ impl NewCluster {
 
     /// The configuration of the old node 1, with all that is that node's and that cluster's own replaced.
     fn node(&self, id: u64) -> anyhow::Result<NewNode> {
-        let held = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0"));
+        let addresses = zyflow_tests::spare::free_addresses()?;
         let data = self.dir.join(format!("data-{id}"));
         let mut config = self
             .old
@@ -107,13 +104,10 @@ impl NewCluster {
             .replace("node-1.pem", &format!("node-{id}.pem"))
             .replace("node-1.key", &format!("node-{id}.key"))
             .replace(&self.old_data, &data.display().to_string());
-        let mut addresses = Vec::new();
-        for (listener, old) in held.into_iter().zip(self.old_ports) {
-            let address = listener?.local_addr()?.to_string();
-            config = config.replace(&format!("127.0.0.1:{old}"), &address);
-            addresses.push(address);
+        for (address, old) in addresses.iter().zip(self.old_ports) {
+            config = config.replace(&format!("127.0.0.1:{old}"), address);
         }
-        let [peer, api, _http] = <[String; 3]>::try_from(addresses).ok().context("three ports")?;
+        let [peer, api, _http] = addresses;
         let (path, profile) = (self.dir.join(format!("node-{id}.toml")), self.dir.join(format!("client-{id}.toml")));
         std::fs::write(&path, config)?;
         let certs = "ca = \"certs/ca.pem\"\ncert = \"certs/admin-dev.pem\"\nkey = \"certs/admin-dev.key\"\n";

@@ -1,13 +1,16 @@
-//! Heartbeats, votes and commits never wait for large things to be done: a timer on the consensus thread of each node rings in time meanwhile.
+//! Large commands are applied off the consensus thread, so heartbeats, votes and commits do not wait for them.
+//!
+//! The check compares CPU times, which hold on a busy machine. The delay itself is a speed target.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use anyhow::ensure;
+use anyhow::{Context, ensure};
 use zyflow_client::Session;
 use zyflow_machine::command::Body;
 use zyflow_tests::delays::{delay, http_ports};
 use zyflow_tests::plenty::{NOW, accepted, extend_change, fill_change};
+use zyflow_tests::usage::{main_thread_time, processor_time};
 use zyflow_tests::{Harness, check};
 
 /// Tasks of the change that comes and goes.
@@ -20,24 +23,13 @@ const PART: usize = 3_000;
 /// Later than this is late.
 const LATE: Duration = Duration::from_millis(100);
 
-/// On a busy machine each thread is late now and then. One that is held is late every time.
-const TRIES: usize = 5;
+/// The consensus thread's largest share of a node's CPU time while large commands are applied.
+/// It is about 0.1, and above 0.5 if they are applied on that thread.
+const CPU_SHARE_MAX: f64 = 0.25;
 
+/// Makes a large change, deletes it, and restores it. Then rolls back and forth while all digests are compared without a pause.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn large_commands_hold_no_consensus_thread() -> anyhow::Result<()> {
-    let mut all = Vec::new();
-    for _ in 0..TRIES {
-        let longest = longest_delay().await?;
-        if longest < LATE {
-            return Ok(());
-        }
-        all.push(longest);
-    }
-    anyhow::bail!("a consensus thread was held each time: {all:?}")
-}
-
-/// Makes a large change, deletes it, and rolls both back, while all digests are compared without a pause.
-async fn longest_delay() -> anyhow::Result<Duration> {
     let harness = Harness::start(3).await?;
     let client = harness.cluster.client();
     let session = Session::new(client.clone(), "filler".to_owned(), 0);
@@ -48,7 +40,18 @@ async fn longest_delay() -> anyhow::Result<Duration> {
         extend_change(&session, change, first..first + PART).await?;
     }
     let made = client.revision(NOW).await?;
+    let cpu_before = cpu_times(&harness)?;
     accepted(&session, Body::DeleteChange { change, base: made }).await?;
+    let roll = |to: &str| harness.zyflow(&["--timeout", "5m", "rollback", to, "--yes"]);
+    check(&roll(&made.to_string())?, 0, &[]);
+    // Waits until every node has applied both.
+    check(&harness.zyflow(&["--timeout", "5m", "verify"])?, 0, &[]);
+    for (before, after) in cpu_before.iter().zip(cpu_times(&harness)?) {
+        let (consensus, all) = (after.0.saturating_sub(before.0), after.1.saturating_sub(before.1));
+        println!("the consensus thread used {consensus:?} of {all:?}");
+        ensure!(consensus < all.mul_f64(CPU_SHARE_MAX), "large commands ran on the consensus thread");
+    }
+
     let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let verifying = scope.spawn(|| {
@@ -58,16 +61,23 @@ async fn longest_delay() -> anyhow::Result<Duration> {
             }
             anyhow::Ok(())
         });
-        let roll = |to: &str| harness.zyflow(&["--timeout", "5m", "rollback", to, "--yes"]);
-        let back = [made.to_string(), before].map(|to| roll(&to));
+        let back = [before, made.to_string()].map(|to| roll(&to));
         is_done.store(true, Ordering::Relaxed);
         back.into_iter().try_for_each(|said| said.map(|said| check(&said, 0, &[])))?;
         ensure!(verifying.join().is_ok_and(|verified| verified.is_ok()), "verify failed");
         anyhow::Ok(())
     })?;
-    let mut longest = Duration::ZERO;
     for port in http_ports(&harness)? {
-        longest = delay(port).await?.max(longest);
+        zyflow_testkit::speed_target("the longest wait on a consensus thread", delay(port).await?, LATE);
     }
-    Ok(longest)
+    Ok(())
+}
+
+/// For each node, the CPU time of its consensus thread and of all its threads.
+fn cpu_times(harness: &Harness) -> anyhow::Result<Vec<(Duration, Duration)>> {
+    let times = |node| {
+        let pid = harness.cluster.pid(node).context("the node is running")?;
+        Ok((main_thread_time(pid)?, processor_time(pid)?))
+    };
+    harness.cluster.layout().node_ids().map(times).collect()
 }

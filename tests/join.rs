@@ -3,11 +3,12 @@
 use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
 use anyhow::Context;
 use serde_json::Value;
 use zyflow_tests::spare::{Spare, free_addresses};
-use zyflow_tests::{Harness, Said, check, text, until, zyflow};
+use zyflow_tests::{Harness, Said, binary, check, said, text, until, zyflow};
 
 /// A machine that isn't a node yet.
 struct Machine {
@@ -291,5 +292,40 @@ async fn who_comes_waits_for_an_administrator_where_the_cluster_says_so() -> any
     check(&zyflow(Some(&profile), &["task", "list"])?, 0, &[]);
     check(&harness.zyflow(&["invite", "--approve", &format!("node-{id}")])?, 0, &[]);
     check(&machine.join(&token, &["--prepare"])?, 0, &["prepared"]);
+    Ok(())
+}
+
+/// Runs `zyflow` in `folder` with no variable that names a home, as a user whose `/etc/passwd` is `passwd`.
+fn without_home(folder: &Path, passwd: &str, args: &[&str]) -> anyhow::Result<Said> {
+    let file = tempfile::NamedTempFile::new()?;
+    std::fs::write(&file, passwd)?;
+    let script = r#"mount --bind "$0" /etc/passwd && exec unshare --map-user=54321 env -i "$@""#;
+    let mut command = Command::new("unshare");
+    command.args(["--map-root-user", "--mount", "sh", "-c", script]).arg(file.path());
+    said(&command.arg(binary("zyflow")?).args(args).current_dir(folder).output()?)
+}
+
+#[tokio::test]
+async fn without_home_no_key_is_written_into_the_current_folder() -> anyhow::Result<()> {
+    let current = tempfile::tempdir()?;
+    let probe = without_home(current.path(), "", &["--version"])?;
+    if probe.code != 0 {
+        zyflow_testkit::skip(format!("needs user namespaces: {}", probe.err));
+        return Ok(());
+    }
+    let harness = cluster().await?;
+    let is_newest = || harness.zyflow(&["cluster", "upgrade", "--now"]).is_ok_and(|said| said.code == 0);
+    until("the newest cluster level", is_newest).await?;
+    let (link, profile) = (link(&harness, &["ann"])?, harness.cluster.layout().profile().display().to_string());
+    for args in [&["join", &link][..], &["--profile", &profile, "agent", "start"]] {
+        check(&without_home(current.path(), "", args)?, 2, &["set HOME"]);
+    }
+
+    let home = harness.folder().join("ann");
+    let passwd = format!("ann:x:54321:54321::{}:/bin/sh\n", home.display());
+    check(&without_home(current.path(), &passwd, &["join", &link])?, 0, &[]);
+    assert!(home.join(".config/zyflow/client-ann.key").is_file());
+    check(&without_home(harness.folder(), &passwd, &["task", "list"])?, 0, &[]);
+    assert_eq!(std::fs::read_dir(&current)?.count(), 0);
     Ok(())
 }

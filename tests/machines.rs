@@ -1,6 +1,6 @@
 //! `docs/install.md`, followed word for word on machines that are empty: the built programs are packed, installed and run there.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
 
 use anyhow::{Context, ensure};
@@ -16,15 +16,19 @@ fn run(command: &mut Command) -> anyhow::Result<String> {
 #[test]
 fn the_page_leads_from_empty_machines_to_a_cluster() -> anyhow::Result<()> {
     if !rustix::process::geteuid().is_root() {
-        println!("left out: only root may make machines");
+        zyflow_testkit::skip("only root may make machines");
         return Ok(());
     }
-    let here = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let here = PathBuf::from(std::env::var("CARGO_MANIFEST_DIR")?);
     let folder = tempfile::tempdir()?;
     let programs = binary("zyflowd")?.parent().context("a folder")?.to_owned();
     let (pages, out) = (folder.path().join("pages"), folder.path().join("out"));
-    run(Command::new(programs.join("examples/pages")).arg(&pages))?;
-    run(Command::new(here.join("../deploy/package.sh")).arg("0.1.0").args([&programs, &pages, &out]).arg("deb"))?;
+    zyflow_tests::pages::write(&pages)?;
+    run(Command::new(here.join("../deploy/package.sh"))
+        .arg("0.1.0")
+        .args([&programs, &pages, &out])
+        .arg("deb")
+        .env("DPKG_DEB_COMPRESSOR_LEVEL", "1"))?;
     let packages: Vec<PathBuf> =
         std::fs::read_dir(&out)?.map(|entry| entry.map(|entry| entry.path())).collect::<Result<_, _>>()?;
     let package =

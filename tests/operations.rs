@@ -1,16 +1,10 @@
 //! What operators rely on, on real nodes: metrics, traces, breakers, parts that hang, the modes of a checkout, and the former HTTP interface.
 
-#[path = "operations/former.rs"]
 mod former;
-#[path = "operations/hangs.rs"]
 mod hangs;
-#[path = "operations/isolation.rs"]
 mod isolation;
-#[path = "operations/metrics.rs"]
 mod metrics;
-#[path = "operations/modes.rs"]
 mod modes;
-#[path = "operations/services.rs"]
 mod services;
 
 use std::path::Path;

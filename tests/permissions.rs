@@ -3,9 +3,7 @@
 //! A call that isn't in the table fails the test, so a new one needs its line. Who may do nothing at all isn't in the table: whoever has no
 //! certificate or a wrong one, and whoever lost what they had.
 
-#[path = "permissions/caller.rs"]
 mod caller;
-#[path = "permissions/changes.rs"]
 mod changes;
 
 use std::collections::BTreeSet;

@@ -28,7 +28,7 @@ struct Redis {
 
 impl Redis {
     fn start() -> anyhow::Result<Self> {
-        let port = TcpListener::bind((Ipv4Addr::LOCALHOST, 0))?.local_addr()?.port();
+        let port = zyflow_client::dev::free_ports(1)?[0];
         let port_text = port.to_string();
         let child = Command::new("redis-server")
             .args(["--port", &port_text, "--bind", "127.0.0.1", "--save", "", "--appendonly", "no"])

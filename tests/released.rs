@@ -1,31 +1,26 @@
-//! What was released goes on working: the programs, the data and the commands of commit a4f2685, beside the programs as they are now.
+//! The programs, data and commands of both releases keep working with the current programs.
 //!
-//! They lie outside the project, in the folder that the environment variable `ZYFLOW_RELEASED` names:
+//! They are outside the project, in the folder that the environment variable `ZYFLOW_RELEASED` names:
 //!
 //! ```text
-//!   $ZYFLOW_RELEASED/a4f2685/zyflow.xz, zyflowd.xz   the programs, for Debian 12 on x86-64
-//!                            cluster.tar.xz          a stopped cluster of three nodes, what it answered, and a backup of it
-//!                            program/                somebody's program against the client library
+//!   COMMIT/zyflow.xz, zyflowd.xz   the programs, for Debian 12 on x86-64
+//!   COMMIT/cluster.tar.xz          a stopped cluster of three nodes, its query results and a backup
+//!   a4f2685/program/               a program written against the client library
 //! ```
-//! Without the variable nothing is tested, and standard error says so. With it, a folder that can't be used fails the tests.
+//! Without the variable these tests are skipped. With it, a folder that cannot be used fails them.
 
-#[path = "released/cluster.rs"]
+mod agent;
 mod cluster;
-#[path = "released/commands.rs"]
 mod commands;
-#[path = "released/compare.rs"]
 mod compare;
-#[path = "released/data.rs"]
 mod data;
-#[path = "released/program.rs"]
 mod program;
-#[path = "released/release.rs"]
 mod release;
 
 use anyhow::{Context, ensure};
 use cluster::{Cluster, Program};
 use data::OldData;
-use release::Release;
+use release::{FIRST, Release, SECOND, Version};
 use zyflow_client::Session;
 use zyflow_machine::command::Body;
 use zyflow_tests::load::{Load, first_tasks};
@@ -35,35 +30,73 @@ use zyflow_tests::{Harness, WITHIN, check, zyflow};
 /// Writers during an upgrade.
 const WRITERS: usize = 4;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn released_data_opens_whole_and_goes_on() -> anyhow::Result<()> {
-    let Some(release) = Release::find()? else { return Ok(()) };
+/// Declares the tests that every release must pass.
+macro_rules! tests_of_release {
+    ($module:ident, $version:expr) => {
+        mod $module {
+            use super::*;
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn released_data_opens_whole_and_goes_on() -> anyhow::Result<()> {
+                open_data($version).await
+            }
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn an_upgrade_that_begins_with_the_leader_loses_nothing() -> anyhow::Result<()> {
+                upgrade_under_load($version, 0).await
+            }
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn an_upgrade_with_the_leader_in_the_middle_loses_nothing() -> anyhow::Result<()> {
+                upgrade_under_load($version, 1).await
+            }
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn an_upgrade_that_ends_with_the_leader_loses_nothing() -> anyhow::Result<()> {
+                upgrade_under_load($version, 2).await
+            }
+
+            #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+            async fn commands_answer_alike_whichever_side_is_released() -> anyhow::Result<()> {
+                compare_commands($version).await
+            }
+        }
+    };
+}
+
+tests_of_release!(commit_a4f2685, FIRST);
+tests_of_release!(commit_3671c60, SECOND);
+
+async fn open_data(version: Version) -> anyhow::Result<()> {
+    let Some(release) = Release::find(version)? else { return Ok(()) };
     let data = OldData::open(&release).await?;
-    data.answers_as_before()?;
+    data.answers_as_before(&release)?;
     data.checkouts_go_on().await?;
     data.backup_restores(&release).await?;
     data.stop().await
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_upgrade_that_begins_with_the_leader_loses_nothing() -> anyhow::Result<()> {
-    upgrade_under_load(0).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_upgrade_with_the_leader_in_the_middle_loses_nothing() -> anyhow::Result<()> {
-    upgrade_under_load(1).await
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn an_upgrade_that_ends_with_the_leader_loses_nothing() -> anyhow::Result<()> {
-    upgrade_under_load(2).await
+async fn released_data_with_a_backup_under_two_keys_gets_a_new_chain() -> anyhow::Result<()> {
+    let Some(release) = Release::find(SECOND)? else { return Ok(()) };
+    let data = OldData::open(&release).await?;
+    let backup = data.dir().join("backup").display().to_string();
+    let key = data.dir().join("keys").join(SECOND.keys[0]).display().to_string();
+    let mixed = "000001.zybackup to 000002.zybackup needs data keys 367621051 and 1089296661";
+    let verify = ["backup", "verify", &backup, "--key", &key];
+    check(&data.zyflow(&["backup", "list", &backup])?, 0, &[mixed]);
+    check(&data.zyflow(&verify)?, 1, &[mixed, "lacks key 367621051"]);
+    check(&data.zyflow(&["backup", "create", &backup])?, 0, &["base"]);
+    check(&data.zyflow(&verify)?, 0, &[mixed]);
+    check(&data.zyflow(&["project", "create", "later"])?, 0, &[]);
+    check(&data.zyflow(&["backup", "create", &backup])?, 0, &["segment"]);
+    data.stop().await
 }
 
 /// Three released nodes become present ones, one after the other, while writers write. The one that leads is the `turn`-th; it leads before and
 /// after its turn, so that both an old leader with new followers and a new one with old followers are seen.
-async fn upgrade_under_load(turn: usize) -> anyhow::Result<()> {
-    let Some(release) = Release::find()? else { return Ok(()) };
+async fn upgrade_under_load(version: Version, turn: usize) -> anyhow::Result<()> {
+    let Some(release) = Release::find(version)? else { return Ok(()) };
     let mut cluster = Cluster::start(&release).await?;
     let client = cluster.dev.client().clone();
     let load = Load::start(&client, &first_tasks(&client, WRITERS).await?);
@@ -83,7 +116,7 @@ async fn upgrade_under_load(turn: usize) -> anyhow::Result<()> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_released_program_comes_back_until_the_level_rises() -> anyhow::Result<()> {
-    let Some(release) = Release::find()? else { return Ok(()) };
+    let Some(release) = Release::find(FIRST)? else { return Ok(()) };
     let mut cluster = Cluster::start(&release).await?;
     let profile = cluster.dev.layout().profile();
     for id in cluster.dev.layout().node_ids() {
@@ -110,7 +143,7 @@ async fn the_released_program_comes_back_until_the_level_rises() -> anyhow::Resu
 /// The released program never writes blob files. As the leader, it reads them for a follower that is behind.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_released_program_reads_a_log_with_blob_files() -> anyhow::Result<()> {
-    let Some(release) = Release::find()? else { return Ok(()) };
+    let Some(release) = Release::find(FIRST)? else { return Ok(()) };
     let mut cluster = Cluster::start(&release).await?;
     cluster.run(1, Program::Present).await?;
     cluster.dev.stop_node(3).await?;
@@ -130,9 +163,8 @@ async fn the_released_program_reads_a_log_with_blob_files() -> anyhow::Result<()
     cluster.stop().await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn commands_answer_alike_whichever_side_is_released() -> anyhow::Result<()> {
-    let Some(release) = Release::find()? else { return Ok(()) };
+async fn compare_commands(version: Version) -> anyhow::Result<()> {
+    let Some(release) = Release::find(version)? else { return Ok(()) };
     let mut cluster = Cluster::start(&release).await?;
     let (released, present) = (release.program("zyflow")?, zyflow_tests::binary("zyflow")?);
     let expected = commands::run(&released, &cluster, 1).await?;
@@ -150,7 +182,7 @@ async fn commands_answer_alike_whichever_side_is_released() -> anyhow::Result<()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_program_against_the_released_library_compiles_and_works() -> anyhow::Result<()> {
-    let Some(release) = Release::find()? else { return Ok(()) };
+    let Some(release) = Release::find(FIRST)? else { return Ok(()) };
     let program = program::compile(&release)?;
     let harness = Harness::start(1).await?;
     first_tasks(harness.cluster.client(), 1).await?;

@@ -3,7 +3,7 @@
 //! are looked at after every step.
 //!
 //! ```text
-//!   cargo test -p zyflow-tests --test sim                      22 seeds, one that is repeated, six planted bugs
+//!   cargo test -p zyflow-tests --test sim                      10 seeds, one that is repeated, six planted bugs
 //!   ZYFLOW_SIM_SEED=17 cargo test -p zyflow-tests --test sim   that seed with its trace; add ZYFLOW_SIM_LOG=debug for logs,
 //!                                                              ZYFLOW_SIM_PLANT=forget-requests for a planted bug
 //!   ZYFLOW_SIM_HOURS=20 cargo test -p zyflow-tests --test sim  as many seeds as fill 20 simulated hours
@@ -40,9 +40,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
 use anyhow::{Context, bail, ensure};
+use libtest_mimic::{Arguments, Trial};
 
-/// Seeds that must hold.
-const SEEDS: u64 = 20;
+/// Seeds that must hold in every test run. `./x soak` goes on from here.
+const SEEDS: u64 = 8;
 /// Seeds that have found a fault: calls that pile up behind an attempt to connect, and an outdated save that leaves a line twice.
 const TELLING_SEEDS: [u64; 2] = [497, 1014];
 /// Seeds within which a planted bug must be caught.
@@ -126,23 +127,9 @@ fn main() -> ExitCode {
         ("sim::a_seed_repeats_itself", a_seed_repeats_itself),
         ("sim::planted_bugs_are_caught", planted_bugs_are_caught),
     ];
-    let arguments: Vec<String> = std::env::args().skip(1).collect();
-    let filter = arguments.iter().find(|argument| !argument.starts_with('-')).map_or("", String::as_str);
-    let mut code = ExitCode::SUCCESS;
-    for (name, check) in checks.into_iter().filter(|(name, _)| name.contains(filter)) {
-        if arguments.iter().any(|argument| argument == "--list") {
-            println!("{name}: test");
-            continue;
-        }
-        match check() {
-            Ok(()) => println!("test {name} ... ok"),
-            Err(error) => {
-                println!("test {name} ... FAILED\n{error:#}");
-                code = ExitCode::FAILURE;
-            }
-        }
-    }
-    code
+    let trials =
+        checks.map(|(name, check)| Trial::test(name, move || Ok(check().map_err(|error| format!("{error:#}"))?)));
+    libtest_mimic::run(&Arguments::from_args(), trials.into()).exit_code()
 }
 
 /// Runs one seed in this process.

@@ -38,23 +38,15 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     ("zyflow-web", &["zyflow-machine", "zyflow-crypto", "zyflow-api", "zyflow-client"]),
     ("zyflow-tests", &["*"]),
+    ("zyflow-bench", &["*"]),
+    ("zyflow-features", &[]),
+    ("zyflow-testkit", &[]),
     ("zyflow-jepsen", &["*"]),
 ];
 
 /// Libraries that only some source folders may name in code.
 const NAMES: &[(&str, &[&str])] = &[
-    (
-        "openraft",
-        &[
-            "raft/",
-            "storage/src/log",
-            "storage/src/types",
-            "storage/tests/",
-            "storage/examples/log",
-            "tests/",
-            "jepsen/",
-        ],
-    ),
+    ("openraft", &["raft/", "storage/src/log", "storage/src/types", "storage/tests/", "tests/", "jepsen/"]),
     ("rocksdb", &["storage/src/log"]),
     (
         "rusqlite",
@@ -64,6 +56,7 @@ const NAMES: &[(&str, &[&str])] = &[
             "client/checkout/src/base/",
             "client/src/export.rs",
             "client/src/import/",
+            "tests/bench/",
             "tests/export.rs",
             "tests/import.rs",
         ],
@@ -76,13 +69,13 @@ const NAMES: &[(&str, &[&str])] = &[
 const BANNED: &[(&str, &str)] = &[
     ("// TODO", "finish it or say it in an issue"),
     ("// FIXME", "finish it or say it in an issue"),
-    ("#[ignore", "a test that doesn't run is none"),
+    ("#[ignore", "call `zyflow_testkit::skip` if the machine cannot run the test"),
     ("todo!(", "no stubs"),
     ("unimplemented!(", "no stubs"),
     ("#[allow(", "use #[expect(lint, reason = \"..\")]"),
 ];
 
-fn root() -> PathBuf {
+pub fn root() -> PathBuf {
     Path::new(&std::env::var("CARGO_MANIFEST_DIR").expect("cargo sets it"))
         .parent()
         .expect("invariant: tests/ lies in the root")
@@ -90,7 +83,7 @@ fn root() -> PathBuf {
 }
 
 /// All files that git tracks or would track.
-fn files() -> Vec<String> {
+pub fn files() -> Vec<String> {
     let output = Command::new("git")
         .args(["ls-files", "--cached", "--others", "--exclude-standard"])
         .current_dir(root())
@@ -105,7 +98,7 @@ fn has_extension(file: &str, wanted: &str) -> bool {
     Path::new(file).extension().is_some_and(|extension| extension == wanted)
 }
 
-fn read(file: &str) -> String {
+pub fn read(file: &str) -> String {
     std::fs::read_to_string(root().join(file)).unwrap_or_else(|error| panic!("{file}: {error}"))
 }
 
@@ -114,7 +107,7 @@ fn sources() -> impl Iterator<Item = (String, String)> {
 }
 
 #[track_caller]
-fn assert_none(rule: &str, violations: &[String]) {
+pub fn assert_none(rule: &str, violations: &[String]) {
     assert!(violations.is_empty(), "{rule}:\n  {}", violations.join("\n  "));
 }
 
@@ -273,4 +266,15 @@ fn every_shipped_part_is_on_the_page_that_draws_the_map() {
         .filter(|name| !map.contains(name.trim_start_matches("zyflow-")))
         .collect();
     assert_none("ARCHITECTURE.md names every crate", &missing);
+}
+
+#[test]
+fn the_readme_quotes_figures_word_for_word() {
+    let (readme, figures) = (read("README.md"), read("docs/figures.md"));
+    let headlines = readme.lines().filter(|line| line.starts_with("- "));
+    let quotes: Vec<_> =
+        headlines.filter_map(|line| line.split_once("](docs/figures.md#")?.0.rsplit('[').next()).collect();
+    assert!(!quotes.is_empty(), "the README links to no figure");
+    let reworded: Vec<_> = quotes.into_iter().filter(|quote| !figures.contains(quote)).map(str::to_owned).collect();
+    assert_none("docs/figures.md does not say", &reworded);
 }

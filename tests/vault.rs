@@ -90,7 +90,7 @@ impl Drop for Vault {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_vault_has_the_data_key() -> anyhow::Result<()> {
     let Some(program) = std::env::var_os("ZYFLOW_VAULT") else {
-        println!("left out: ZYFLOW_VAULT names no Vault or OpenBao program");
+        zyflow_testkit::skip("ZYFLOW_VAULT names no Vault or OpenBao program");
         return Ok(());
     };
     let mut harness = Harness::start(1).await?;

@@ -103,7 +103,7 @@ impl Wire {
 /// That the listener hears what is in clear.
 async fn hears_what_is_in_clear(word: &str) -> anyhow::Result<()> {
     let Some(wire) = Wire::listen(word)? else {
-        println!("left out: only root may listen to the wire");
+        zyflow_testkit::skip("in part: only root may listen to the wire");
         return Ok(());
     };
     let socket = std::net::UdpSocket::bind("127.0.0.1:0")?;

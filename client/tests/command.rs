@@ -1,7 +1,5 @@
 //! The binary on files of this machine: `spec check`, `spec merge`, and what goes wrong before any node is asked.
 
-#![expect(clippy::unwrap_used, reason = "a failing test should panic")]
-
 use expect_test::{Expect, expect};
 use serde_json::Value;
 use std::fs;

@@ -1,10 +1,7 @@
 //! A client against scripted nodes over real mutual TLS: routing to the leader, retries with one request id, lost
 //! connections, expired sessions, no answer at all.
 
-#![expect(clippy::unwrap_used, reason = "a failing test should panic")]
-
-mod support;
-
+use crate::support;
 use std::collections::VecDeque;
 use std::net::TcpListener;
 use std::path::Path;

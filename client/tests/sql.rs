@@ -1,9 +1,6 @@
 //! Scripts of SQL against scripted nodes over real mutual TLS: which node runs one, and which doesn't run it again.
 
-#![expect(clippy::unwrap_used, reason = "a failing test should panic")]
-
-mod support;
-
+use crate::support;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

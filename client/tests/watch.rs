@@ -1,9 +1,6 @@
 //! A watch against scripted nodes: broken streams, parts that begin again, silence, and what is told of it; and `zyflow log`, which shows it.
 
-#![expect(clippy::unwrap_used, reason = "a failing test should panic")]
-
-mod support;
-
+use crate::support;
 use std::collections::VecDeque;
 use std::process::Command;
 use std::sync::{Arc, Mutex};

@@ -2,7 +2,6 @@
 //! starts. Nobody waits for long, and nothing that was acknowledged is missing. Needs root and loop devices; says so and does nothing without.
 
 use std::fs;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
@@ -51,9 +50,7 @@ async fn a_full_disk_of_one_node_loses_nothing() -> anyhow::Result<()> {
     let disk = match move_to_disk(&cluster.layout().data(NODE), folder.path()) {
         Ok(disk) => disk,
         Err(reason) => {
-            // Straight to the terminal: the notice must not be swallowed with the output of passed tests.
-            let notice = format!("SKIPPED: the full disk test did not run, {reason:#}\n");
-            std::io::stderr().write_all(notice.as_bytes())?;
+            zyflow_testkit::skip(format!("needs a loop device: {reason:#}"));
             return Ok(());
         }
     };
@@ -196,7 +193,7 @@ impl Scene {
     fn set_soon(&self, number: u64) -> anyhow::Result<()> {
         let began = Instant::now();
         self.set(number)?;
-        ensure!(began.elapsed() < WRITER_WAITS_MAX, "note {number} waited for {:?}", began.elapsed());
+        zyflow_testkit::speed_target(format!("note {number}"), began.elapsed(), WRITER_WAITS_MAX);
         Ok(())
     }
 

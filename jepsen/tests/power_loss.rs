@@ -10,7 +10,7 @@
 
 use std::{
     collections::BTreeSet,
-    io::{BufRead, BufReader, Write},
+    io::{BufRead, BufReader},
     path::PathBuf,
     process::{Child, Command, Stdio},
     sync::mpsc::{Receiver, channel},
@@ -44,12 +44,14 @@ const OPERATIONS: u64 = 1_000_000;
 const IMAGE_BYTES: u64 = 512 << 20;
 const DEADLINE: Duration = Duration::from_mins(1);
 
-/// Not a test of its own: what the child process runs. Without its environment there is nothing to do. It ends with an
-/// error when its disk is gone.
-#[tokio::test]
-async fn the_child() {
+/// The test that child processes are started with. It begins with [`work_if_child`].
+const CHILD_ENTRY: &str = "power_loss::no_power_cut_loses_what_was_acknowledged_or_prevents_a_start";
+
+/// In a child process, writes the log and exits.
+async fn work_if_child() {
     let (Ok(dir), Ok(script)) = (std::env::var(DIR), std::env::var(SCRIPT)) else { return };
     drill::work(&drill::config(dir), &Script::decode(&script).unwrap(), OPERATIONS).await.unwrap();
+    std::process::exit(0);
 }
 
 /// An ext4 file system of its own.
@@ -65,9 +67,7 @@ impl Disk {
         match LoopDisk::create(folder.path().join("image"), folder.path().join("mount"), IMAGE_BYTES) {
             Ok(disk) => Some(Self { disk, folder }),
             Err(missing) => {
-                // Straight to the terminal: the notice must not be swallowed with the output of passed tests.
-                let notice = format!("SKIPPED: the power loss test did not run, {missing:#}\n");
-                std::io::stderr().write_all(notice.as_bytes()).unwrap();
+                zyflow_testkit::skip(format!("needs a loop device: {missing:#}"));
                 None
             }
         }
@@ -127,7 +127,7 @@ struct Worker {
 impl Worker {
     fn start(disk: &Disk, script: &Script, environment: &[(&str, &str)]) -> Self {
         let mut child = Command::new(std::env::current_exe().unwrap())
-            .args(["--exact", "the_child", "--nocapture"])
+            .args(["--exact", CHILD_ENTRY, "--nocapture"])
             .env(DIR, disk.log())
             .env(SCRIPT, script.encode())
             .envs(environment.iter().copied())
@@ -288,6 +288,7 @@ async fn cut_and_cut_again(disk: &Disk, random: &mut Random, tally: &mut Tally, 
 
 #[tokio::test]
 async fn no_power_cut_loses_what_was_acknowledged_or_prevents_a_start() {
+    work_if_child().await;
     let Some(disk) = Disk::new() else { return };
     let cuts = std::env::var(CUTS).map_or(CUTS_DEFAULT, |cuts| cuts.parse().unwrap());
     let mut random = Random(std::env::var(SEED).map_or(1, |seed| seed.parse().unwrap()));

@@ -36,7 +36,7 @@ async fn all_holds_through_kills_partitions_and_power_cuts() -> anyhow::Result<(
     match isolation::refusal() {
         None => arguments.extend(["--fault", "partition-leader-in-minority", "--fault", "power-cut"]),
         Some(reason) => {
-            eprintln!("only kills and pauses are tried: {reason}");
+            zyflow_testkit::skip(format!("in part, only kills and pauses are tried: {reason}"));
             arguments.extend(["--fault", "pause"]);
         }
     }
@@ -64,7 +64,7 @@ async fn files_hold_through_faults_of_agents() -> anyhow::Result<()> {
     let mut faults = vec!["agent-kill"];
     match isolation::refusal() {
         None => faults.extend(["agent-partition", "agent-power-cut"]),
-        Some(reason) => eprintln!("only kills are tried: {reason}"),
+        Some(reason) => zyflow_testkit::skip(format!("in part, only kills are tried: {reason}")),
     }
     let mut arguments = vec!["--nodes", "3", "--agents", "1", "--seconds", "18", "--every", "2"];
     arguments.extend(["--workload", "files", "--workload", "set", "--rate", "30"]);

@@ -39,7 +39,7 @@ use crate::error::ProposeError;
 
 pub(crate) use run::Proposer;
 
-/// Writes under way at once. Measured (`examples/propose_cost`): with one, the log idles while the outcome travels; more
+/// Writes under way at once. Measured (`./x bench propose_cost`): with one, the log idles while the outcome travels; more
 /// than two only make entries smaller.
 pub const WRITES_IN_FLIGHT: usize = 2;
 /// Records that the commands of one write may change before it takes no further one. It keeps writes short where commands are large, so that the

@@ -1,7 +1,6 @@
 //! A process that writes the log dies at each failpoint, or is killed: what it acknowledged is there at the next start.
 //!
 //! The child is this test binary again; see [`zyflow_storage::log::drill`] for what is compared.
-#![expect(clippy::unwrap_used, reason = "a failing test should panic")]
 
 use std::{
     io::{BufRead, BufReader, Read},
@@ -20,16 +19,19 @@ const SCRIPT: &str = "ZYFLOW_DRILL_SCRIPT";
 /// More than any child gets to before its failpoint.
 const OPERATIONS: u64 = 100_000;
 
-/// Not a test of its own: what the child process runs. Without its environment there is nothing to do.
-#[tokio::test]
-async fn the_child() {
+/// The test that child processes are started with. It begins with [`work_if_child`].
+const CHILD_ENTRY: &str = "log_crash::nothing_acknowledged_is_lost_at_any_failpoint";
+
+/// In a child process, writes the log and exits.
+async fn work_if_child() {
     let (Ok(dir), Ok(script)) = (std::env::var(DIR), std::env::var(SCRIPT)) else { return };
     drill::work(&drill::config(dir), &Script::decode(&script).unwrap(), OPERATIONS).await.unwrap();
+    std::process::exit(0);
 }
 
 fn start(dir: &Path, script: &Script, failpoint: Option<&str>) -> Child {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--exact", "the_child", "--nocapture"]).env(DIR, dir).env(SCRIPT, script.encode());
+    command.args(["--exact", CHILD_ENTRY, "--nocapture"]).env(DIR, dir).env(SCRIPT, script.encode());
     if let Some(failpoint) = failpoint {
         command.env(failpoint::VARIABLE, failpoint);
     }
@@ -47,6 +49,7 @@ async fn survive(dir: &Path, script: &mut Script, acknowledged: u64, what: &str)
 
 #[tokio::test]
 async fn nothing_acknowledged_is_lost_at_any_failpoint() {
+    work_if_child().await;
     for name in failpoint::ALL {
         let dir = tempfile::tempdir().unwrap();
         let log = dir.path().join("log");

@@ -1,9 +1,6 @@
 //! openraft's own conformance suite on this log, with a state machine in memory that stands in for the tables.
-#![expect(clippy::unwrap_used, reason = "a failing test should panic")]
 
-mod memory_machine;
-
-use memory_machine::MemoryMachine;
+use crate::memory_machine::MemoryMachine;
 use openraft::{
     StorageError,
     testing::log::{StoreBuilder, Suite},

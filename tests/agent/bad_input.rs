@@ -9,7 +9,7 @@ use anyhow::{Context, ensure};
 use zyflow_client::Profile;
 use zyflow_jepsen::disk::LoopDisk;
 use zyflow_jepsen::world::controls::Controls;
-use zyflow_tests::{Harness, binary, check, leave_out, text, until, zyflow};
+use zyflow_tests::{Harness, binary, check, text, until, zyflow};
 
 use super::{CHANGE, Laptop, edited, no_conflicts};
 
@@ -68,7 +68,10 @@ async fn a_full_disk_is_told_and_loses_nothing() -> anyhow::Result<()> {
     let harness = Harness::start(1).await?;
     let disk = match LoopDisk::create(harness.folder().join("ann.img"), harness.folder().join("ann"), 32 << 20) {
         Ok(disk) => disk,
-        Err(reason) => return leave_out(&format!("a full disk can't be made: {reason}")),
+        Err(reason) => {
+            zyflow_testkit::skip(format!("a full disk can't be made: {reason}"));
+            return Ok(());
+        }
     };
     let mut ann = Laptop::of(&harness, "ann")?;
     begin(&harness, &mut ann).await?;
@@ -177,7 +180,8 @@ async fn a_folder_on_a_network_drive_is_told_and_polled() -> anyhow::Result<()> 
     let drive = harness.folder().join("drive");
     let mut mount = Command::new("sh");
     if !mount.args(["-c", MOUNT, "sh"]).arg(&drive).stdout(Stdio::null()).stderr(Stdio::null()).status()?.success() {
-        return leave_out("a network drive needs root, FUSE and ntfs-3g");
+        zyflow_testkit::skip("a network drive needs root, FUSE and ntfs-3g");
+        return Ok(());
     }
     let drive = Mounted(drive);
     let mut ann = Laptop::of(&harness, "ann")?;

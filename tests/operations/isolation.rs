@@ -7,7 +7,7 @@ use zyflow_api::v1;
 use zyflow_client::Session;
 use zyflow_machine::command::{Body, TaskField};
 use zyflow_tests::load::first_tasks;
-use zyflow_tests::{Harness, WITHIN, check, leave_out, text, until};
+use zyflow_tests::{Harness, WITHIN, check, text, until};
 
 use super::hangs::{Hangs, Part};
 use super::{LOGIN, bind, http, start, until_has, until_metrics};
@@ -58,7 +58,10 @@ async fn each_part_that_hangs_and_all_at_once_hold_up_no_commit_read_or_other_ch
     let mut harness = start(1).await?;
     let mut hangs = match Hangs::prepare(&mut harness).await? {
         Ok(hangs) => hangs,
-        Err(reason) => return leave_out(&reason),
+        Err(reason) => {
+            zyflow_testkit::skip(reason);
+            return Ok(());
+        }
     };
     let [frozen, hung] = hangs.folders.clone();
     // Somebody has a file of the same name open on the mount, which other checkouts come across when they look for writers.

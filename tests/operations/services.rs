@@ -14,7 +14,7 @@ use opentelemetry_proto::tonic::common::v1::any_value::Value;
 use opentelemetry_proto::tonic::trace::v1::Span;
 use prost::Message;
 use tokio::sync::watch;
-use zyflow_tests::{binary, check, leave_out, said, text, until};
+use zyflow_tests::{binary, check, said, text, until};
 
 use super::{LOGIN, metric, page, start, until_has};
 
@@ -158,7 +158,7 @@ async fn services_that_keep_failing_are_told_and_left_alone_until_their_breakers
             promtool.stdin.take().context("its input")?.write_all(metrics.as_bytes())?;
             check(&said(&promtool.wait_with_output()?)?, 0, &[]);
         }
-        Err(error) => leave_out(&format!("the check of the metrics needs promtool: {error}"))?,
+        Err(error) => zyflow_testkit::skip(format!("in part: the check of the metrics needs promtool: {error}")),
     }
 
     // While the service still fails, nothing but the command closes a breaker.

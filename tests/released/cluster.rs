@@ -1,29 +1,17 @@
 //! A new cluster of released nodes, with the configuration that the released program wrote, and its upgrade node by node.
 
-use std::net::{Ipv4Addr, TcpListener};
-use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Instant;
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
-use zyflow_client::dev::{DevCluster, DevConfig};
+use zyflow_client::dev::{DevCluster, DevConfig, free_ports};
 use zyflow_tests::{WITHIN, binary, check, text, zyflow};
 
-use crate::release::Release;
+use super::release::Release;
 
 /// Where the released cluster was made: its files name it.
 const MADE_AT: &str = "/srv/zyflow";
-
-/// The ports of the released cluster.
-pub const RELEASED_PORTS: RangeInclusive<u16> = 20_045..=20_053;
-
-/// Ports from here on are looked at: below those that the system hands out to outgoing connections.
-const PORT_FIRST: u16 = 20_000;
-
-/// How many ports are looked at.
-const PORT_COUNT: u16 = 12_000;
 
 /// Which program a node runs.
 #[derive(Clone, Copy, Debug)]
@@ -48,10 +36,9 @@ impl Cluster {
     pub async fn start(release: &Release) -> anyhow::Result<Self> {
         let dir = release.cluster("cluster", &["zyflow/node-?"])?;
         let mut files = configurations(&dir)?;
-        for old in RELEASED_PORTS {
-            let new = free_port()?.to_string();
+        for (old, new) in new_ports(release)? {
             for (_, text) in &mut files {
-                *text = text.replace(&old.to_string(), &new);
+                *text = text.replace(&old, &new);
             }
         }
         for (file, text) in files {
@@ -131,17 +118,10 @@ pub fn moved(file: &Path, dir: &Path) -> String {
     text(file).replace(MADE_AT, &dir.display().to_string())
 }
 
-/// A port that this process has given to nobody: a node that is down for a while has to find its own free again.
-pub fn free_port() -> anyhow::Result<u16> {
-    static LOOKED_AT: AtomicU16 = AtomicU16::new(0);
-    // Local clusters begin at the process id; these begin half-way round from there.
-    let begin = u16::try_from(std::process::id() % u32::from(PORT_COUNT))? + PORT_COUNT / 2;
-    loop {
-        let step = LOOKED_AT.fetch_add(1, Ordering::Relaxed);
-        ensure!(step < PORT_COUNT / 2, "no free port on 127.0.0.1: stop what uses them");
-        let port = PORT_FIRST + (begin + step) % PORT_COUNT;
-        if !RELEASED_PORTS.contains(&port) && TcpListener::bind((Ipv4Addr::LOCALHOST, port)).is_ok() {
-            return Ok(port);
-        }
-    }
+/// Free ports to replace those of the released cluster, as pairs of old and new.
+pub fn new_ports(release: &Release) -> anyhow::Result<Vec<(String, String)>> {
+    let old = &release.version.ports;
+    // A new port that is also an old one would be replaced twice.
+    let new = free_ports(2 * old.len())?.into_iter().filter(|port| !old.contains(port));
+    Ok(old.clone().zip(new).map(|(old, new)| (old.to_string(), new.to_string())).collect())
 }

@@ -1,14 +1,15 @@
 //! The same story, told to a cluster by one client or another: every command has to answer in the same form and with the same exit code.
 
 use std::path::{Path, PathBuf};
+use std::time::Instant;
 
 use anyhow::{Context, ensure};
 use serde_json::Value;
-use zyflow_tests::{Said, until};
+use zyflow_tests::{Said, WITHIN, until};
 
-use crate::cluster::Cluster;
-use crate::compare::{Same, differences};
-use crate::release::run as run_program;
+use super::cluster::Cluster;
+use super::compare::{Same, differences};
+use super::release::run as run_program;
 
 /// The file that each story begins with; four tasks.
 const PLAN: &str = "# Plan\n\n- [ ] 1.1 Draw the map\n- [ ] 1.2 Walk the road\n- [ ] 1.3 Paint the bridge\n- [x] 1.4 Count the stones\n";
@@ -107,11 +108,12 @@ pub async fn run(client: &Path, cluster: &Cluster, n: u64) -> anyhow::Result<Vec
     std::fs::create_dir(&folder)?;
     std::fs::write(folder.join("tasks.md"), PLAN)?;
     let path = |path: PathBuf| path.display().to_string();
+    let backup = path(layout.dir().join(format!("backup-{n}")));
     let meant = [
         ("{in}", format!("--project work-{n}")),
         ("{n}", n.to_string()),
         ("{folder}", path(folder)),
-        ("{backup}", path(layout.dir().join(format!("backup-{n}")))),
+        ("{backup}", backup.clone()),
         ("{key}", path(layout.dir().join("keys/data.key"))),
     ];
     let profile = path(layout.profile());
@@ -126,6 +128,16 @@ pub async fn run(client: &Path, cluster: &Cluster, n: u64) -> anyhow::Result<Vec
     let mut said = Vec::new();
     for line in STORY {
         said.push(ask(line)?);
+        if line.starts_with("backup create") && STORY[said.len() - 2] == line {
+            // The second backup finds nothing new, unless a background entry came between the two. Then repeat both.
+            let since = Instant::now();
+            while said.last().is_some_and(|second| second.out.contains("segment")) {
+                ensure!(since.elapsed() < WITHIN, "every second backup finds new revisions");
+                std::fs::remove_dir_all(&backup)?;
+                said.truncate(said.len() - 2);
+                said.extend([ask(line)?, ask(line)?]);
+            }
+        }
         if line.starts_with("checkout add") {
             let is_read = || ask("task list {in}").is_ok_and(|said| said.out.matches("\"title\"").count() == 4);
             until("the tasks of the new checkout", is_read).await?;

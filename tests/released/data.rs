@@ -3,6 +3,7 @@
 //! Its nodes keep their ports: the log says where each member is reached, and no node can change that alone.
 
 use std::net::{Ipv4Addr, TcpListener};
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -11,22 +12,21 @@ use serde_json::Value;
 use zyflow_client::dev::{DevCluster, DevConfig};
 use zyflow_tests::{Said, binary, check, text, until, zyflow};
 
-use crate::cluster::{RELEASED_PORTS, configurations, free_port, is_one, moved};
-use crate::compare::{Same, differences};
-use crate::release::{Release, done, project};
+use super::cluster::{configurations, is_one, moved, new_ports};
+use super::compare::{Same, differences};
+use super::release::{Release, done, project};
 
-/// Who listens here may use [`RELEASED_PORTS`]: only one run of this test at a time can.
-const TURN_PORT: u16 = 20_054;
-
-/// The answers that came with the data, and what was asked. The newest revision was 45; what came later isn't theirs.
-const ANSWERS: [(&str, &[&str]); 8] = [
+/// The recorded query results of all releases, and their commands. `{newest}` is the stopped cluster's last revision.
+const ANSWERS: [(&str, &[&str]); 10] = [
     ("verify.json", &["-o", "json", "verify"]),
-    ("conflicts.jsonl", &["-o", "jsonl", "--at", "45", "conflict", "list"]),
-    ("log.jsonl", &["-o", "jsonl", "log", "--to", "45"]),
-    ("points.jsonl", &["-o", "jsonl", "--at", "45", "point", "list"]),
+    ("conflicts.jsonl", &["-o", "jsonl", "--at", "{newest}", "conflict", "list"]),
+    ("log.jsonl", &["-o", "jsonl", "log", "--to", "{newest}"]),
+    ("points.jsonl", &["-o", "jsonl", "--at", "{newest}", "point", "list"]),
+    ("rights.jsonl", &["-o", "jsonl", "auth", "list"]),
     ("tasks-16.jsonl", &["-o", "jsonl", "task", "list", "--at", "16"]),
     ("tasks-45.jsonl", &["-o", "jsonl", "task", "list", "--at", "45"]),
     ("tasks-before-release.jsonl", &["-o", "jsonl", "task", "list", "--at", "before-release"]),
+    ("tasks-before-rotation.jsonl", &["-o", "jsonl", "task", "list", "--at", "before-rotation"]),
     ("versions.jsonl", &["-o", "jsonl", "sql", "SELECT * FROM versions WHERE valid_from <= 45"]),
 ];
 
@@ -47,7 +47,7 @@ pub struct OldData {
 impl OldData {
     /// Unpacks the data and starts its nodes.
     pub async fn open(release: &Release) -> anyhow::Result<Self> {
-        let turn = turn().await?;
+        let turn = turn(&release.version.ports).await?;
         let dir = release.cluster("data", &[])?;
         for (file, text) in configurations(&dir)? {
             std::fs::write(file, text)?;
@@ -63,22 +63,24 @@ impl OldData {
         Ok(Self { cluster: DevCluster::start(config).await?, files, _turn: turn })
     }
 
-    fn dir(&self) -> &Path {
+    pub fn dir(&self) -> &Path {
         self.cluster.layout().dir()
     }
 
-    fn zyflow(&self, args: &[&str]) -> anyhow::Result<Said> {
+    pub fn zyflow(&self, args: &[&str]) -> anyhow::Result<Said> {
         zyflow(Some(&self.cluster.layout().profile()), args)
     }
 
     /// That every answer is the one that the released program gave.
-    pub fn answers_as_before(&self) -> anyhow::Result<()> {
+    pub fn answers_as_before(&self, release: &Release) -> anyhow::Result<()> {
         let mut changed = Vec::new();
         for entry in std::fs::read_dir(self.dir().join("answers"))? {
             let name = entry?.file_name().into_string().ok().context("a name in UTF-8")?;
             let (_, args) =
                 ANSWERS.iter().find(|(file, _)| *file == name).with_context(|| format!("what gave {name}?"))?;
-            let said = self.zyflow(args)?;
+            let args: Vec<_> =
+                args.iter().map(|arg| if *arg == "{newest}" { release.version.revision } else { arg }).collect();
+            let said = self.zyflow(&args)?;
             check(&said, 0, &[]);
             let (mut old, new) = (answer(&text(&self.dir().join("answers").join(&name)))?, answer(&said.out)?);
             // The state is the same, and the revision isn't: a new leader adds an entry.
@@ -115,14 +117,14 @@ impl OldData {
     /// That the released backup is whole, and that a new cluster begins with it.
     pub async fn backup_restores(&self, release: &Release) -> anyhow::Result<()> {
         let backup = self.dir().join("backup").display().to_string();
-        let key = self.dir().join("keys/data.key").display().to_string();
-        check(&zyflow(None, &["-o", "json", "backup", "verify", &backup, "--key", &key])?, 0, &["\"newest\":45"]);
-
-        let dir = release.own()?.join(RESTORED);
-        let config = self.configure_restored(&dir)?.display().to_string();
-        check(&zyflow(None, &["backup", "restore", &backup, "--config", &config])?, 0, &["45"]);
+        let (dir, newest) = (release.own()?.join(RESTORED), release.version.revision);
+        let config = self.configure_restored(release, &dir)?.display().to_string();
+        let key = dir.join("keys/data.key").display().to_string();
+        let verified = zyflow(None, &["-o", "json", "backup", "verify", &backup, "--key", &key])?;
+        check(&verified, 0, &[&format!("\"newest\":{newest}")]);
+        check(&zyflow(None, &["backup", "restore", &backup, "--config", &config])?, 0, &[newest]);
         let cluster = DevCluster::start(DevConfig { dir, nodes: None, zyflowd: Some(binary("zyflowd")?) }).await?;
-        let list = ["-o", "jsonl", "task", "list", "--at", "45"];
+        let list = ["-o", "jsonl", "task", "list", "--at", newest];
         let (restored, old) = (zyflow(Some(&cluster.layout().profile()), &list)?, self.zyflow(&list)?);
         ensure!(restored.code == 0 && restored.out == old.out, "{restored:#?}");
         is_one(&cluster)?;
@@ -130,18 +132,18 @@ impl OldData {
     }
 
     /// Makes the folder of a local cluster of one node, with the configuration of the released node 1 and certificates of its own.
-    fn configure_restored(&self, dir: &Path) -> anyhow::Result<PathBuf> {
+    fn configure_restored(&self, release: &Release, dir: &Path) -> anyhow::Result<PathBuf> {
         let script = project()?.join("deploy/certificates.sh");
         std::fs::create_dir_all(dir.join("checkout-1"))?;
         done(
             Command::new("sh").arg(script).arg(dir.join("certs")).args([RESTORED, "ca", "admin", "dev", "node", "1"]),
         )?;
-        let ports = [free_port()?, free_port()?, free_port()?];
+        let ports = new_ports(release)?;
         for name in ["dev.toml", "client-1.toml", "node-1.toml"] {
             let mut config =
                 text(&self.dir().join(name)).replace("cluster = \"dev\"", &format!("cluster = \"{RESTORED}\""));
-            for (old, new) in RELEASED_PORTS.zip(ports) {
-                config = config.replace(&old.to_string(), &new.to_string());
+            for (old, new) in &ports {
+                config = config.replace(old, new);
             }
             // Of the three nodes the first.
             let config = config.split("\n[[node]]").take(2).collect::<Vec<_>>().join("\n[[node]]");
@@ -150,7 +152,10 @@ impl OldData {
         }
         std::fs::copy(dir.join("client-1.toml"), dir.join("client.toml"))?;
         std::fs::create_dir(dir.join("keys"))?;
+        // The copy has the mode of a key file.
         std::fs::copy(self.dir().join("keys/data.key"), dir.join("keys/data.key"))?;
+        let keys: String = release.version.keys.iter().map(|name| text(&self.dir().join("keys").join(name))).collect();
+        std::fs::write(dir.join("keys/data.key"), keys)?;
         Ok(dir.join("node-1.toml"))
     }
 
@@ -160,16 +165,15 @@ impl OldData {
     }
 }
 
-/// Waits until nobody else uses the ports.
-async fn turn() -> anyhow::Result<TcpListener> {
+/// Waits until nobody else uses the ports. Listening on the next one reserves them.
+async fn turn(ports: &RangeInclusive<u16>) -> anyhow::Result<TcpListener> {
     let listen = |port: u16| TcpListener::bind((Ipv4Addr::LOCALHOST, port)).ok();
     let mut turn = None;
     let is_ours = || {
-        turn = turn.take().or_else(|| listen(TURN_PORT));
-        let mut ports = RELEASED_PORTS;
-        turn.is_some() && ports.all(|port| listen(port).is_some())
+        turn = turn.take().or_else(|| listen(ports.end() + 1));
+        turn.is_some() && ports.clone().all(|port| listen(port).is_some())
     };
-    until("ports 20045 to 20054 of 127.0.0.1, which the released data needs, to be free", is_ours).await?;
+    until(&format!("ports {ports:?} of 127.0.0.1, which the released data needs, to be free"), is_ours).await?;
     turn.context("the port")
 }
 

@@ -11,7 +11,7 @@ use std::process::Command;
 use anyhow::{Context, ensure};
 use cargo_metadata::Message;
 
-use crate::release::{Release, done, project};
+use super::release::{Release, done, project};
 
 /// What the program's manifest writes for the folder of the project.
 const PROJECT: &str = "PROJECT";
@@ -52,7 +52,7 @@ fn libraries(project: &Path) -> anyhow::Result<BTreeMap<String, Library>> {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo.current_dir(project).args(["build", "--quiet", "--locked", "--offline", "--message-format=json"]);
     // As `./x test` selects them: fewer packages would have other features, and be compiled again.
-    let said = done(cargo.args(["--workspace", "--test", "released"]))?;
+    let said = done(cargo.args(["--workspace", "--test", "integration"]))?;
     let mut libraries = BTreeMap::new();
     for message in Message::parse_stream(Cursor::new(said)) {
         let Message::CompilerArtifact(artifact) = message? else { continue };

@@ -1,6 +1,8 @@
 //! The folder of what was released: found by an environment variable, and unpacked into a temporary one. Nothing is ever written into it.
 
-use std::io::Write;
+use std::fs::Permissions;
+use std::ops::RangeInclusive;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -11,27 +13,41 @@ use zyflow_tests::{Said, said};
 /// Names the folder. Where it isn't set or is empty, there is nothing to test.
 const VARIABLE: &str = "ZYFLOW_RELEASED";
 
-/// The commit, and the folder's part that belongs to it.
-const COMMIT: &str = "a4f2685";
+/// The files that every release has.
+const FILES: [&str; 3] = ["zyflow.xz", "zyflowd.xz", "cluster.tar.xz"];
 
-/// What has to be there.
-const FILES: [&str; 5] = ["zyflow.xz", "zyflowd.xz", "cluster.tar.xz", "program/Cargo.toml", "program/src/main.rs"];
+/// A released commit, and facts about the stopped cluster that comes with it.
+pub struct Version {
+    pub commit: &'static str,
+    pub ports: RangeInclusive<u16>,
+    /// The cluster's newest revision.
+    pub revision: &'static str,
+    /// The key files that its backup needs, newest first.
+    pub keys: &'static [&'static str],
+}
+
+/// Cluster level 1.
+pub const FIRST: Version = Version { commit: "a4f2685", ports: 20_045..=20_053, revision: "45", keys: &["data.key"] };
+
+/// Cluster levels 2 to 4, permissions and agents.
+pub const SECOND: Version =
+    Version { commit: "3671c60", ports: 30_050..=30_058, revision: "31", keys: &["data-2026-12-29.key", "data.key"] };
 
 /// What was released, and a temporary folder for what a test makes of it.
 pub struct Release {
+    pub version: Version,
     files: PathBuf,
     own: TempDir,
 }
 
 impl Release {
-    /// The release; `None`, and a line on standard error, where the variable doesn't name one.
-    pub fn find() -> anyhow::Result<Option<Self>> {
+    /// Skips the test and returns `None` if the variable is not set.
+    pub fn find(version: Version) -> anyhow::Result<Option<Self>> {
         let Some(root) = std::env::var_os(VARIABLE).filter(|root| !root.is_empty()) else {
-            // Not by `eprintln!`: the test runner shows that only where a test fails.
-            writeln!(std::io::stderr(), "skipped, because {VARIABLE} doesn't name the folder of released programs")?;
+            zyflow_testkit::skip(format!("{VARIABLE} does not name the folder of released programs"));
             return Ok(None);
         };
-        let files = Path::new(&root).join(COMMIT);
+        let files = Path::new(&root).join(version.commit);
         for file in FILES.map(|file| files.join(file)) {
             ensure!(
                 file.is_file(),
@@ -39,7 +55,7 @@ impl Release {
                 file.display()
             );
         }
-        Ok(Some(Self { files, own: tempfile::Builder::new().prefix("zyflow-released-").tempdir()? }))
+        Ok(Some(Self { version, files, own: tempfile::Builder::new().prefix("zyflow-released-").tempdir()? }))
     }
 
     /// A file of the release itself, only to be read.
@@ -62,6 +78,7 @@ impl Release {
             std::fs::copy(self.file(&format!("{name}.xz")), &packed)?;
             done(Command::new("xz").arg("--decompress").arg(&packed))
                 .with_context(|| format!("{name}.xz of {VARIABLE} can't be unpacked"))?;
+            std::fs::set_permissions(&program, Permissions::from_mode(0o755))?;
         }
         Ok(program)
     }

@@ -7,6 +7,7 @@ pub mod authority;
 pub mod delays;
 pub mod flood;
 pub mod load;
+pub mod pages;
 pub mod people;
 pub mod plans;
 pub mod plenty;
@@ -32,8 +33,9 @@ const DEMO_FILES: [&str; 2] = ["tasks.md", "openspec/changes/add-login/tasks.md"
 /// # Errors
 /// Where it isn't there.
 pub fn binary(name: &str) -> anyhow::Result<PathBuf> {
-    let test = std::env::current_exe()?;
-    let folder = test.parent().and_then(Path::parent).context("a test lies in TARGET/PROFILE/deps")?;
+    let own = std::env::current_exe()?;
+    // A test is in TARGET/PROFILE/deps, the benchmark program in TARGET/PROFILE.
+    let folder = own.ancestors().skip(1).find(|folder| !folder.ends_with("deps")).context("the program's folder")?;
     let binary = folder.join(name);
     ensure!(binary.is_file(), "{} isn't there: run ./x test, which builds it", binary.display());
     Ok(binary)
@@ -63,9 +65,6 @@ impl Harness {
     /// # Errors
     /// Where it doesn't start.
     pub async fn start(nodes: u64) -> anyhow::Result<Self> {
-        // One at a time: a port that was found free is taken only once its node runs.
-        static STARTING: tokio::sync::Mutex<()> = tokio::sync::Mutex::const_new(());
-        let _starting = STARTING.lock().await;
         let folder = tempfile::Builder::new().prefix("zyflow-test-").tempdir()?;
         let config =
             DevConfig { dir: folder.path().join("dev"), nodes: Some(nodes), zyflowd: Some(binary("zyflowd")?) };
@@ -203,16 +202,6 @@ pub async fn until(what: &str, mut is_so: impl FnMut() -> bool) -> anyhow::Resul
         ensure!(since.elapsed() < WITHIN, "{what} didn't happen within {} s", WITHIN.as_secs());
         tokio::time::sleep(Duration::from_millis(2)).await;
     }
-    Ok(())
-}
-
-/// Says why this machine can't run a test.
-///
-/// # Errors
-/// Where the variable `CI` is set: there every test has to run.
-pub fn leave_out(reason: &str) -> anyhow::Result<()> {
-    ensure!(std::env::var_os("CI").is_none(), "no test is left out where CI is set: {reason}");
-    eprintln!("left out: {reason}");
     Ok(())
 }
 

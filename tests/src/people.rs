@@ -1,9 +1,8 @@
 //! People with certificates of their own.
 
 use std::path::{Path, PathBuf};
-use std::process::Command;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use zyflow_client::Profile;
 
 use crate::Harness;
@@ -17,10 +16,7 @@ pub fn profile_of(harness: &Harness, name: &str, nodes: &[u64]) -> anyhow::Resul
     let certificates = layout.dir().join("certs");
     let file = |ending: &str| certificates.join(format!("client-{name}.{ending}"));
     if !file("pem").exists() {
-        let script =
-            Path::new(&std::env::var("CARGO_MANIFEST_DIR").context("cargo sets it")?).join("../deploy/certificates.sh");
-        let made = Command::new("sh").arg(script).arg(&certificates).args(["dev", "client", name]).output()?;
-        ensure!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        certify(&certificates, "client", name)?;
     }
     let mut profile = Profile::load(&layout.profile())?;
     let address = |node: &u64| layout.ports(*node).map(|ports| format!("127.0.0.1:{}", ports.api));
@@ -29,4 +25,13 @@ pub fn profile_of(harness: &Harness, name: &str, nodes: &[u64]) -> anyhow::Resul
     let path = harness.folder().join(format!("{name}-{}.toml", nodes.len()) + &nodes[0].to_string());
     std::fs::write(&path, toml::to_string(&profile)?)?;
     Ok(path)
+}
+
+/// Issues a certificate with the CA in `folder`, which belongs to a development cluster.
+///
+/// # Errors
+/// The certificate exists, or cannot be written.
+pub fn certify(folder: &Path, role: &str, name: &str) -> anyhow::Result<()> {
+    let folder = folder.to_str().context("a UTF-8 path")?;
+    zyflow_client::certificates::make(&[folder, "dev", role, name]).map_err(anyhow::Error::msg)
 }

@@ -1,12 +1,12 @@
 //! A node beside those that a local cluster begins with: a process of its own, empty, with a certificate of the cluster.
 
 use std::fs::File;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command};
 
 use anyhow::{Context, ensure};
 use zyflow_client::Profile;
+use zyflow_client::dev::free_ports;
 
 use crate::{Harness, binary, text};
 
@@ -31,11 +31,7 @@ impl Spare {
     /// Where its certificate, its files or its process can't be made.
     pub fn start(harness: &Harness, id: u64) -> anyhow::Result<Self> {
         let layout = harness.cluster.layout();
-        let script =
-            Path::new(&std::env::var("CARGO_MANIFEST_DIR").context("cargo sets it")?).join("../deploy/certificates.sh");
-        let certificates = layout.dir().join("certs");
-        let made = Command::new("sh").arg(script).arg(certificates).args(["dev", "node", &id.to_string()]).output()?;
-        ensure!(made.status.success(), "{}", String::from_utf8_lossy(&made.stderr));
+        crate::people::certify(&layout.dir().join("certs"), "node", &id.to_string())?;
         let [peer, api, http] = free_addresses()?;
         let of_one = layout.ports(1).context("node 1")?;
         let config = text(&layout.config(1))
@@ -115,12 +111,7 @@ impl Spare {
 /// # Errors
 /// Where there are none left.
 pub fn free_addresses<const N: usize>() -> anyhow::Result<[String; N]> {
-    // All are held until the last is found, so that none is found twice.
-    let held = [(); N].map(|()| TcpListener::bind("127.0.0.1:0"));
-    let mut free = Vec::new();
-    for listener in held {
-        free.push(listener?.local_addr()?.to_string());
-    }
+    let free: Vec<_> = free_ports(N)?.iter().map(|port| format!("127.0.0.1:{port}")).collect();
     <[String; N]>::try_from(free).ok().context("as many as were asked for")
 }
 

@@ -23,7 +23,19 @@ pub fn memory_mib(pid: u32) -> anyhow::Result<(u64, u64)> {
 /// # Errors
 /// It doesn't run.
 pub fn processor_time(pid: u32) -> anyhow::Result<Duration> {
-    let stat = std::fs::read_to_string(format!("/proc/{pid}/stat"))?;
+    cpu_time(&format!("/proc/{pid}/stat"))
+}
+
+/// The CPU time of a process's main thread, which in a node is the consensus thread.
+///
+/// # Errors
+/// The process is not running.
+pub fn main_thread_time(pid: u32) -> anyhow::Result<Duration> {
+    cpu_time(&format!("/proc/{pid}/task/{pid}/stat"))
+}
+
+fn cpu_time(stat_file: &str) -> anyhow::Result<Duration> {
+    let stat = std::fs::read_to_string(stat_file)?;
     // The fields `utime` and `stime` of proc(5), counted from behind the name, which may hold spaces.
     let ticks = stat.rsplit_once(')').context("the kernel tells it")?.1.split_whitespace().skip(11).take(2);
     Ok(Duration::from_millis(10 * ticks.map(str::parse::<u64>).sum::<Result<u64, _>>()?))

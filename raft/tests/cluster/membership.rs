@@ -9,7 +9,7 @@ use zyflow_raft::{
 use zyflow_storage::types::Vote;
 
 use super::gate::Caller;
-use super::support::{CLUSTER, Cluster, PATIENCE, project, soon, steady, until};
+use super::support::{CLUSTER, Cluster, project, soon, steady, until};
 
 /// Adds a running node and gives it a vote.
 async fn join(cluster: &mut Cluster, id: NodeId) {
@@ -68,10 +68,8 @@ async fn a_removed_node_turns_its_callers_away_as_soon_as_it_knows() {
     let (leaving, _other) = cluster.followers().await;
     cluster.node(leader).consensus().remove(leaving, soon()).await.unwrap();
     // It was demoted first and asks for no votes: the first command or read that it passes on tells it.
-    let began = Instant::now();
-    let turned_away = cluster.propose(leaving, project("by a removed node")).await;
-    assert!(matches!(&turned_away, Err(ProposeError::Fatal(reason)) if reason.contains("removed")), "{turned_away:?}");
-    assert!(began.elapsed() < PATIENCE / 2, "long before its deadline");
+    let turned_away = cluster.refusal(leaving, project("by a removed node")).await;
+    assert!(matches!(&turned_away, ProposeError::Fatal(reason) if reason.contains("removed")), "{turned_away:?}");
     let read = cluster.node(leaving).consensus().read_barrier(Consistency::Linearizable, soon()).await;
     assert!(matches!(&read, Err(ReadError::Fatal(reason)) if reason.contains("removed")), "{read:?}");
     assert!(cluster.node(leaving).consensus().fatal().borrow().is_none(), "its process may stay");

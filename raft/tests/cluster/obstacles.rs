@@ -37,7 +37,7 @@ async fn writers_go_on(cluster: &Cluster, what: &str) {
     for id in [1, 2, 3] {
         let began = Instant::now();
         cluster.accept(id, project(&format!("{what} on node {id}"))).await;
-        assert!(began.elapsed() < WRITER_WAITS_MAX, "{what}: node {id} waited for {:?}", began.elapsed());
+        zyflow_testkit::speed_target(format!("{what}: a write on node {id}"), began.elapsed(), WRITER_WAITS_MAX);
     }
 }
 
@@ -82,9 +82,9 @@ async fn full_disks_everywhere_refuse_commands_at_once_and_move_no_leader() {
     .await;
     for id in [1, 2, 3] {
         let began = Instant::now();
-        let error = cluster.propose(id, project("no room")).await.unwrap_err();
+        let error = cluster.refusal(id, project("no room")).await;
         assert!(matches!(error, ProposeError::DiskFull { needed: u64::MAX, .. }), "{error:?}");
-        assert!(began.elapsed() < Duration::from_secs(2), "there is nothing to wait for");
+        zyflow_testkit::speed_target("a refusal with full disks", began.elapsed(), Duration::from_secs(2));
     }
     nobody_hands_over(&cluster).await;
 }
@@ -220,9 +220,10 @@ async fn what_can_not_be_served_in_time_is_refused_and_does_not_time_out() {
     let (queued, _) = propose("in the queue", Duration::from_millis(500)).await;
     assert!(matches!(queued, Err(ProposeError::Overloaded { .. })), "{queued:?}");
     let patience = Duration::from_millis(400);
+    assert!(consensus.check_room(patience).is_err(), "it is refused without waiting");
     let (refused, took) = propose("behind a queue that has stood for longer", patience).await;
     assert!(matches!(refused, Err(ProposeError::Overloaded { .. })), "{refused:?}");
-    assert!(took < patience, "it was refused after {took:?}");
+    zyflow_testkit::speed_target("a refusal behind a stalled queue", took, patience);
     cluster.fabric.heal(leader, &[1, 2, 3]);
     let (served, _) = patient.await.unwrap();
     assert!(served.is_ok(), "{served:?}");

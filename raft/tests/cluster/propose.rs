@@ -158,7 +158,7 @@ async fn without_a_quorum_a_follower_says_so_by_the_deadline() {
     assert_eq!(reach.voters.len(), 3);
     assert!(reach.reachable.contains(&survivor) && reach.reachable.len() == 1, "{reach:?}");
     assert!(error.to_string().contains("1 of 3 voters answer, 2 are needed"), "{error}");
-    assert!(began.elapsed() < patience + Duration::from_secs(1), "{:?}", began.elapsed());
+    zyflow_testkit::speed_target("a refusal without a quorum", began.elapsed(), patience + Duration::from_secs(1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -3,7 +3,6 @@
 #![expect(clippy::unwrap_used, reason = "a failing test should panic")]
 
 use std::fs;
-use std::io::Write;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -19,8 +18,7 @@ fn script() -> std::path::PathBuf {
 fn has_openssl() -> bool {
     let found = Command::new("openssl").arg("version").output().is_ok_and(|output| output.status.success());
     if !found {
-        let notice = b"SKIPPED: openssl is not installed, deploy/certificates.sh is not tested\n";
-        std::io::stderr().write_all(notice).unwrap();
+        zyflow_testkit::skip("openssl is not installed");
     }
     found
 }

@@ -4,8 +4,6 @@
 //! wrongly or that nodes of two versions would disagree: give the format a new version, keep the old file, add a new one. (The
 //! first versions of some formats were never released and are gone: docs/decisions.md#9.)
 
-#![expect(clippy::unwrap_used, reason = "a failing test should panic")]
-
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt::{Debug, Write};
 use zyflow_machine::command::{

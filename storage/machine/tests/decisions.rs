@@ -4,12 +4,8 @@
 //! text that the machine answered at level N. Add parts, with their hashes; never change one that is there, nor its hash. Whoever wants
 //! another decision makes it since the next level (`zyflow_machine::level`).
 
-#![expect(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a failing test should panic")]
-
-mod harness;
-mod script;
-
-use harness::Node;
+use crate::harness::Node;
+use crate::script;
 use std::fmt::Write;
 use zyflow_machine::Level;
 use zyflow_machine::machine::Machine;

@@ -1,10 +1,6 @@
 //! Several commands as one: all of them at one revision, or none.
 
-#![expect(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a failing test should panic")]
-
-mod harness;
-
-use harness::{Node, block};
+use crate::harness::{Node, block};
 use zyflow_machine::command::{Body, TaskField};
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::limits::GROUP_COMMANDS_MAX;

@@ -1,16 +1,12 @@
 //! Laws that hold for every history of commands, sensible or not.
 
-#![expect(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a failing test should panic")]
-
-mod harness;
-mod wish;
-
-use harness::{Node, command};
+use crate::harness;
+use crate::harness::{Node, command};
+use crate::wish::{Ids, Wish, forgetful_batches, wish};
 use proptest::prelude::*;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 use std::collections::BTreeMap;
-use wish::{Ids, Wish, forgetful_batches, wish};
 use zyflow_machine::command::{Anchor, Batch, BlockOp, Body, Command, EditMode, Scope};
 use zyflow_machine::event::Event;
 use zyflow_machine::evolve::evolve;

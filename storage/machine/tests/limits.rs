@@ -1,10 +1,6 @@
 //! Every limit holds: what is over it is refused as such, and nothing happens; what is at it is done.
 
-#![expect(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a failing test should panic")]
-
-mod harness;
-
-use harness::{Node, block, command};
+use crate::harness::{Node, block, command};
 use std::sync::Arc;
 use zyflow_machine::Machine;
 use zyflow_machine::command::{

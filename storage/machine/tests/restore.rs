@@ -1,7 +1,5 @@
 //! What a restore from a backup has undone can't be built on: every command that names what its proposer saw is refused.
 
-#![expect(clippy::unwrap_used, reason = "a failing test should panic")]
-
 use zyflow_machine::command::{Author, Batch, Body, Command, EditMode, Expected, Scope};
 use zyflow_machine::event::{Event, Fact};
 use zyflow_machine::evolve::evolve;

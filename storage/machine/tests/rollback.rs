@@ -1,17 +1,12 @@
 //! Laws of the rollback, for every history of commands: the scope is as it was, nothing else is touched, and the way back is open.
 
-#![expect(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a failing test should panic")]
-
-mod harness;
-mod wish;
-
-use harness::{Node, block, command};
+use crate::harness::{Node, block, command};
+use crate::wish::{Ids, Wish, batches};
 use proptest::prelude::*;
 use proptest::sample::Index;
 use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 use std::collections::{BTreeMap, BTreeSet};
-use wish::{Ids, Wish, batches};
 use zyflow_machine::MapView;
 use zyflow_machine::command::{Anchor, BlockOp, Body, EditMode, Scope};
 use zyflow_machine::id::{RecordId, Revision};

@@ -1,10 +1,6 @@
 //! Runs every scenario in `tests/scripts`: the file's name is the sentence that it shows. `UPDATE_EXPECT=1` writes them anew.
 
-#![expect(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a failing test should panic")]
-
-mod harness;
-mod script;
-
+use crate::script;
 use expect_test::expect_file;
 use std::path::Path;
 

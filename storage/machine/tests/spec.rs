@@ -1,10 +1,6 @@
 //! The machine and the specification agree on what operations mean: an edit made from a difference prints the new text.
 
-#![expect(clippy::unwrap_used, clippy::wildcard_enum_match_arm, reason = "a failing test should panic")]
-
-mod harness;
-
-use harness::Node;
+use crate::harness::Node;
 use proptest::prelude::*;
 use proptest::sample::Index;
 use zyflow_machine::command::{Anchor, BlockOp, Body, EditMode, NewBlock};

@@ -8,12 +8,10 @@
 #![expect(
     clippy::unwrap_used,
     clippy::disallowed_methods,
-    clippy::print_stderr,
     clippy::print_stdout,
     reason = "a failing test should panic, and a report is read by people"
 )]
 
-#[path = "counts/by_line.rs"]
 mod by_line;
 
 use std::collections::BTreeMap;
@@ -38,7 +36,7 @@ fn corpus() -> Option<Vec<Real>> {
     let folder: PathBuf =
         Path::new(&std::env::var("CARGO_MANIFEST_DIR").expect("cargo sets it")).join("../../../shared/corpus");
     if !folder.exists() {
-        eprintln!("SKIPPED: no corpus at {}", folder.display());
+        zyflow_testkit::skip(format!("no corpus at {}", folder.display()));
         return None;
     }
     let index = fs::read_to_string(folder.join("INDEX.tsv")).unwrap();

@@ -2,12 +2,11 @@
 //!
 //! The corpus lies beside the workspace and is not part of it; without it this test says so and proves nothing. What it claims of a
 //! conflict is checked here from the four files alone, with another way of comparing words than the merge has. It prints a table:
-//! `cargo test -p zyflow-spec --test merges -- --nocapture`.
+//! `./x test --test merges -- --nocapture`.
 
 #![expect(
     clippy::unwrap_used,
     clippy::disallowed_methods,
-    clippy::print_stderr,
     clippy::print_stdout,
     reason = "a failing test should panic, and a report is read by people"
 )]
@@ -25,7 +24,7 @@ fn corpus() -> Option<PathBuf> {
     if path.exists() {
         return Some(path);
     }
-    eprintln!("SKIPPED: no corpus at {}", path.display());
+    zyflow_testkit::skip(format!("no corpus at {}", path.display()));
     None
 }
 

@@ -382,11 +382,6 @@ fn scene(test: impl AsyncFnOnce(&Arc<Node>, &Bench, &Running)) {
     });
 }
 
-/// Says on the terminal, past the capture of output, that a test did nothing.
-fn skipped(test: &str, reason: &str) {
-    std::io::stderr().write_all(format!("SKIPPED: {test}: {reason}\n").as_bytes()).unwrap();
-}
-
 /// Set in the process that [`is_inside`] starts.
 const INSIDE: &str = "ZYFLOW_CHECKOUT_INSIDE";
 
@@ -404,11 +399,11 @@ fn is_inside(test: &str, prefix: &[&str]) -> bool {
     match command("true".as_ref()).output() {
         Ok(output) if output.status.success() => {}
         Ok(output) => {
-            skipped(test, String::from_utf8_lossy(&output.stderr).trim());
+            zyflow_testkit::skip(String::from_utf8_lossy(&output.stderr).trim());
             return false;
         }
         Err(error) => {
-            skipped(test, &format!("{}: {error}", prefix[0]));
+            zyflow_testkit::skip(format!("{}: {error}", prefix[0]));
             return false;
         }
     }
@@ -427,9 +422,6 @@ fn run<F: Future<Output = ()>>(test: F) {
 /// What people do all day, once more in checkouts that have none of the ways of one system alone.
 #[test]
 fn the_plain_ways_do() {
-    if std::env::var_os(PLAIN_WAYS).is_some() {
-        return;
-    }
     let mut command = Command::new(std::env::current_exe().unwrap());
     let days = ["sync", "editors", "files", "offline", "git"].map(|module| format!("engine::tests::{module}::"));
     command.env(PLAIN_WAYS, "1").args(days);

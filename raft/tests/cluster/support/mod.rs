@@ -234,6 +234,12 @@ impl Cluster {
         self.node(id).consensus().propose(command, soon()).await
     }
 
+    /// Proposes a command that must be refused without waiting for its deadline, which is far away.
+    pub async fn refusal(&self, id: NodeId, command: Command) -> ProposeError {
+        let proposal = self.node(id).consensus().propose(command, soon() + PATIENCE * 10);
+        timeout(PATIENCE / 2, proposal).await.expect("a refusal before the deadline").unwrap_err()
+    }
+
     /// Proposes on a node and asks that it be accepted.
     pub async fn accept(&self, id: NodeId, command: Command) -> Revision {
         accepted(&self.propose(id, command).await.unwrap())

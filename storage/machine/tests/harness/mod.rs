@@ -1,11 +1,9 @@
 //! A machine with its rows, as a node has them; every step proves that the digest that is kept up to date is the one that
 //! the rows add up to.
 
-#![allow(dead_code, reason = "each test program uses its own part")]
-
 use zyflow_machine::command::{Author, Batch, Body, Command, NewBlock};
 use zyflow_machine::format;
-use zyflow_machine::id::{ClusterTime, RecordId, RequestId, Revision, SessionId};
+use zyflow_machine::id::{ClusterTime, RecordId, Revision};
 use zyflow_machine::outcome::Outcome;
 use zyflow_machine::record::{Kind, Record};
 use zyflow_machine::session::digest_of_saved;
@@ -62,12 +60,6 @@ impl Node {
     /// Applies one command as an entry of its own.
     pub fn run(&mut self, body: Body) -> Outcome {
         self.apply(vec![command(body)]).outcomes.remove(0)
-    }
-
-    /// Applies one request of a session as an entry of its own.
-    pub fn request(&mut self, session: SessionId, seq: u64, body: Body) -> Outcome {
-        let request = Some(RequestId { session, seq });
-        self.apply(vec![Command { request, ..command(body) }]).outcomes.remove(0)
     }
 
     /// Applies one command that must succeed; the ids that it created.

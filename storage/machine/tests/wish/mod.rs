@@ -1,7 +1,5 @@
 //! Random commands. A wish names records by number; it becomes a command once it is known which records there are.
 
-#![allow(dead_code, reason = "each test program uses its own part")]
-
 use crate::harness::{Node, command};
 use proptest::prelude::*;
 use proptest::sample::Index;

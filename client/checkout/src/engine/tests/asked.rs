@@ -349,9 +349,8 @@ fn a_text_that_git_put_back_while_we_were_down_undoes_nothing() {
 /// A repository of another user: git says nothing about it, and that isn't taken for "no such file".
 #[test]
 fn a_text_waits_where_git_refuses_to_answer() {
-    let test = "a_text_waits_where_git_refuses_to_answer";
     if !rustix::process::geteuid().is_root() {
-        return skipped(test, "only root can give a repository to another user");
+        return zyflow_testkit::skip("only root can give a repository to another user");
     }
     run(async {
         let node = one();
@@ -398,7 +397,7 @@ fn a_repository_with_reftable_is_understood() {
         bench.policy = WritePolicy::Always;
         bench.write(TWO);
         if let Err(reason) = git_in(&bench.root(), &["init", "-q", "--ref-format=reftable"]) {
-            return skipped("a_repository_with_reftable_is_understood", reason.lines().next().unwrap());
+            return zyflow_testkit::skip(format!("needs git 2.45 or newer: {}", reason.lines().next().unwrap()));
         }
         bench.commit("one");
         refs_are_asked_for(&node, &bench, &|args| drop(bench.git(args))).await;

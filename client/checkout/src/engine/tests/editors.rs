@@ -8,7 +8,7 @@ use super::*;
 #[test]
 fn vim_saves_in_each_of_its_ways() {
     if Command::new("vim").arg("--version").output().is_err() {
-        return skipped("vim_saves_in_each_of_its_ways", "vim is not installed");
+        return zyflow_testkit::skip("vim is not installed");
     }
     scene(async |node, bench, running| {
         let mut text = TWO.to_owned();

@@ -89,7 +89,7 @@ fn what_is_no_file_is_left_alone() {
         for (kind, make) in kinds {
             fs::remove_file(bench.file()).unwrap();
             if !make(&bench.file()) {
-                skipped("what_is_no_file_is_left_alone", &format!("a {kind} can't be made here"));
+                zyflow_testkit::skip(format!("in part: a {kind} can't be made here"));
                 bench.write(cluster_text(node));
                 continue;
             }

@@ -195,7 +195,7 @@ fn mode_and_attributes_stay() {
             let size = rustix::fs::getxattr(bench.file(), name, &mut value[..]).unwrap();
             assert_eq!(&value[..size], b"kept");
         } else {
-            eprintln!("skipped: this file system has no extended attributes");
+            zyflow_testkit::skip("in part: this file system has no extended attributes");
         }
     });
 }

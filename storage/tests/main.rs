@@ -1,0 +1,8 @@
+//! The integration tests of this crate, in one binary: each further binary would be compiled and linked separately.
+
+#![expect(clippy::unwrap_used, reason = "a failing test should panic")]
+
+mod memory_machine;
+
+mod log_crash;
+mod log_suite;

@@ -1,0 +1,31 @@
+//! The integration tests of this crate, in one binary: each further binary would be compiled and linked separately.
+
+mod agent;
+mod backup;
+mod certificates;
+mod claims;
+mod delays;
+mod e2e;
+mod export;
+mod forget;
+mod handshakes;
+mod import;
+mod join;
+mod keys;
+mod machines;
+mod manifests;
+mod mcp;
+mod membership;
+mod operations;
+mod overload;
+mod own_files;
+mod past;
+mod permissions;
+mod reads;
+mod released;
+mod rights;
+mod rollback;
+mod round_trips;
+mod tidy;
+mod vault;
+mod words;
