@@ -40,7 +40,7 @@ build_env() {
   export PROPTEST_RNG_SEED="${PROPTEST_RNG_SEED:-1}"
 }
 
-# compile ARGS: runs Cargo with huge pages for rustc and clang, which saves them many page faults.
+# compile ARGS: runs Cargo with huge pages for rustc and clang, since page faults are slow in virtual machines.
 compile() { MALLOC_CONF=thp:always,metadata_thp:always GLIBC_TUNABLES=glibc.malloc.hugetlb=1 cargo "$@"; }
 
 # stage NAME COMMAND...: runs the command, and prints its time. All times are repeated when the script ends.
@@ -85,13 +85,13 @@ console_tests() {
 # Seconds that each part of a first build takes on two cores (docs/figures.md#first-build), and a file that shows
 # that the part has been built.
 declare -A build_parts=(
-  [rocksdb]="270 debug/deps/liblibrocksdb_sys-*.rlib"
-  [client-libraries]="270 debug/deps/librmcp-*.rlib"
-  [node-libraries]="90 debug/deps/libredis-*.rlib"
-  [programs]="150 debug/zyflowd"
-  [tests]="330 debug/test-report"
-  [optimized-client]="180 install/debug/zyflow"
-  [optimized-node]="330 install/debug/zyflowd"
+  [rocksdb]="320 debug/deps/liblibrocksdb_sys-*.rlib"
+  [client-libraries]="280 debug/deps/librmcp-*.rlib"
+  [node-libraries]="100 debug/deps/libredis-*.rlib"
+  [programs]="230 debug/zyflowd"
+  [tests]="660 debug/test-report"
+  [optimized-client]="200 install/debug/zyflow"
+  [optimized-node]="320 install/debug/zyflowd"
 )
 # estimate PART...: prints how long those parts take that have never been built.
 estimate() {
@@ -232,7 +232,7 @@ test_tools() {
 }
 # Cargo builds the programs with the tests, so that nothing is built twice.
 build_tests() {
-  estimate rocksdb client-libraries node-libraries programs tests
+  estimate rocksdb client-libraries node-libraries tests
   prepare_node
   compile test --workspace --no-run
 }

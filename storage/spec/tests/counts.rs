@@ -3,7 +3,7 @@
 //!
 //! Where a file is OpenSpec's, its own rule is the oracle. For all files a second counter goes line by line, by simple rules of its own, in
 //! `counts/by_line.rs`. Files that differ are listed with the reason, and a reason is proved by counting again without what it names.
-//! The corpus lies beside the workspace and is not part of it; without it these tests say so and prove nothing.
+//! The corpus lies beside the workspace and is not part of it; without it these tests are skipped.
 
 #![expect(
     clippy::unwrap_used,
