@@ -37,6 +37,7 @@ use anyhow::{Context, bail, ensure};
 
 use crate::history::{Entry, Process};
 use crate::verdict::{Holds, Verdict};
+pub(crate) use available::is_recovery_pending;
 pub use available::{Recovery, answered_percent, recoveries};
 pub use operations::{Operation, operations};
 

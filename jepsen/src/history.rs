@@ -172,6 +172,11 @@ impl Recorder {
         (written.operations, written.faults)
     }
 
+    /// Reads the entries so far without copying them. Recording waits meanwhile.
+    pub(crate) fn inspect<T>(&self, read: impl FnOnce(&[Entry]) -> T) -> T {
+        read(&self.written.lock().unwrap_or_else(PoisonError::into_inner).entries)
+    }
+
     /// Everything so far.
     ///
     /// # Errors

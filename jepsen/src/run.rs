@@ -30,6 +30,9 @@ use crate::workloads::Workload;
 use crate::world::{World, WorldConfig};
 use crate::{edn, report};
 
+/// How often the history is checked for the first write after the last fault.
+const RECOVERY_POLL: Duration = Duration::from_millis(20);
+
 /// Between two lines that say how far a run is.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(15);
 
@@ -264,6 +267,10 @@ async fn work(plan: &Plan, place: &mut Place, recorder: &Recorder) -> anyhow::Re
     };
     say("healing");
     let stays_down = place.heal().await.err().map(|error| format!("{error:#}"));
+    // On a busy machine the last fault can outlast the run. Clients must get to write after it.
+    while recorder.inspect(|entries| checkers::is_recovery_pending(entries, recorder.began().elapsed())) {
+        tokio::time::sleep(RECOVERY_POLL).await;
+    }
     scene.stopped.cancel();
     let (mut workers, final_reads): (Vec<_>, Vec<_>) =
         running.into_iter().map(|running| (running.workers, running.final_reads)).unzip();

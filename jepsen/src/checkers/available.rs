@@ -1,6 +1,7 @@
 //! How soon answers come again after a fault, and how many come while it lasts.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -128,6 +129,15 @@ pub fn recoveries(entries: &[Entry]) -> Vec<Recovery> {
 
 fn is_same(begun: &Entry, entry: &Entry) -> bool {
     begun.function == entry.function && begun.value["targets"] == entry.value["targets"]
+}
+
+/// Whether the last fault has healed, no write has been acknowledged since, and one could still come in time.
+/// A history that ended at `now` would then look like an outage.
+pub(crate) fn is_recovery_pending(entries: &[Entry], now: Duration) -> bool {
+    let mut since_last_write = entries.iter().rev().take_while(|entry| !is_answered_change(entry));
+    since_last_write
+        .find(|entry| matches!(entry.process, Process::Nemesis(_)) && entry.value["phase"] == "healed")
+        .is_some_and(|healed| now < Duration::from_nanos(healed.time + BACK_WITHIN_NS))
 }
 
 pub(super) fn check(entries: &[Entry]) -> Verdict {

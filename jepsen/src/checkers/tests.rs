@@ -384,3 +384,14 @@ fn a_history_that_is_cut_or_none_is_told_from_one_that_is_whole() {
         assert!(error.contains(said), "{error}");
     }
 }
+
+#[test]
+fn a_run_waits_for_a_write_after_its_last_fault_until_that_would_be_late() {
+    let is_pending =
+        |lines: &str, seconds| is_recovery_pending(&history("set", lines), std::time::Duration::from_secs(seconds));
+    let healed = "1 invoke add 1\n 1 ok @5\n fault begins kill\n fault healed kill\n 2 invoke read\n 2 ok [1] @5\n";
+    assert!(is_pending(healed, 17));
+    assert!(!is_pending(healed, 18));
+    assert!(!is_pending(&format!("{healed} 1 invoke add 2\n 1 ok @6"), 8));
+    assert!(!is_pending("fault begins kill\n fault skipped kill", 2));
+}
