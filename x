@@ -249,6 +249,10 @@ cmd_test() {
   while [ $# -gt 0 ]; do
     case "$1" in
       --doc) run=doctests ;;
+      # `cargo test` takes these after `--`, where nextest refuses them.
+      --nocapture | --no-capture | --show-output) export NEXTEST_SUCCESS_OUTPUT=immediate ;;
+      --test-threads=*) args=("$1" "${args[@]}") ;;
+      --test-threads) args=("$1=${2:?--test-threads needs a number}" "${args[@]}"); shift ;;
       --test)
         case "${2:?--test needs a name}" in
           certificates_script | cluster | integration | report | services | sim) args+=(-E "binary($2)") ;;
