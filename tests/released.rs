@@ -14,6 +14,7 @@ mod cluster;
 mod commands;
 mod compare;
 mod data;
+mod library;
 mod program;
 mod release;
 
