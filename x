@@ -226,7 +226,7 @@ cmd_portable() {
   done
 }
 test_tools() {
-  need "${node_packages[@]}" git:git redis-server:redis-server xz:xz-utils
+  need "${node_packages[@]}" git:git openssl:openssl redis-server:redis-server xz:xz-utils
   want mkfs.ext4:e2fsprogs mount:mount ip:iproute2 mkntfs:ntfs-3g vim:vim || say "tests that need them will be skipped"
   cargo_tool cargo-nextest 0.9.132
 }

@@ -43,7 +43,8 @@ Version: $version
 Architecture: $arch
 Maintainer: ZyFlow <zyflow@localhost>
 Installed-Size: $(du -sk "$root/usr" | cut -f1)
-Depends: libc6 (>= $(newest GLIBC)), libstdc++6 (>= 12), libgcc-s1, openssl, passwd, util-linux
+Depends: libc6 (>= $(newest GLIBC)), libstdc++6 (>= 12), libgcc-s1, passwd, util-linux
+Suggests: openssl
 Recommends: e2fsprogs, iproute2
 Section: vcs
 Priority: optional

@@ -3,7 +3,7 @@
 # A requirement is written COMMAND:DEBIAN-PACKAGE.
 
 # shellcheck disable=SC2034 # used by ./x
-node_packages=(g++:g++ clang++:clang libclang:libclang-dev ccache:ccache pkg-config:pkg-config openssl:openssl git:git)
+node_packages=(g++:g++ clang++:clang libclang:libclang-dev ccache:ccache pkg-config:pkg-config git:git)
 
 has() {
   if [ "$1" = libclang ]; then

@@ -144,3 +144,17 @@ async fn the_ca_is_replaced_in_steps_while_writers_go_on() -> anyhow::Result<()>
     ensure!(said.code != 0, "a certificate of the old CA is believed no more: {said:?}");
     Ok(())
 }
+
+#[test]
+fn a_cluster_is_created_without_a_shell_or_openssl() -> anyhow::Result<()> {
+    let home = tempfile::tempdir()?;
+    let mut create = std::process::Command::new(zyflow_tests::binary("zyflow")?);
+    create.env_clear().env("PATH", home.path()).env("HOME", home.path());
+    create
+        .args(["cluster", "create", "team", "--address", "127.0.0.1", "--admin", "ann", "--dir"])
+        .arg(home.path().join("node"));
+    check(&zyflow_tests::said(&create.output()?)?, 0, &[]);
+    let profile = Profile::load(&home.path().join(".config/zyflow/client.toml"))?;
+    assert_eq!(zyflow_crypto::holder_in(&profile.cert)?.name, "ann");
+    Ok(())
+}

@@ -8,40 +8,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-/// For each of our crates, our crates that it may depend on (tests and benches aside).
+/// For each of our crates, our crates that it may depend on (tests and benches aside), without `zyflow-`.
 const EDGES: &[(&str, &[&str])] = &[
-    ("zyflow-spec", &[]),
-    ("zyflow-machine", &[]),
-    ("zyflow-crypto", &[]),
-    ("zyflow-storage", &["zyflow-machine", "zyflow-crypto"]),
-    ("zyflow-raft", &["zyflow-machine", "zyflow-crypto", "zyflow-storage"]),
-    ("zyflow-api", &["zyflow-machine"]),
-    ("zyflow-checkout", &["zyflow-spec", "zyflow-machine"]),
-    ("zyflow-checkouts", &["zyflow-spec", "zyflow-crypto", "zyflow-api", "zyflow-checkout"]),
-    (
-        "zyflow-client",
-        &["zyflow-spec", "zyflow-machine", "zyflow-crypto", "zyflow-api", "zyflow-checkout", "zyflow-checkouts"],
-    ),
-    (
-        "zyflow-node",
-        &[
-            "zyflow-spec",
-            "zyflow-machine",
-            "zyflow-crypto",
-            "zyflow-storage",
-            "zyflow-raft",
-            "zyflow-api",
-            "zyflow-checkout",
-            "zyflow-checkouts",
-            "zyflow-web",
-        ],
-    ),
-    ("zyflow-web", &["zyflow-machine", "zyflow-crypto", "zyflow-api", "zyflow-client"]),
-    ("zyflow-tests", &["*"]),
-    ("zyflow-bench", &["*"]),
-    ("zyflow-features", &[]),
-    ("zyflow-testkit", &[]),
-    ("zyflow-jepsen", &["*"]),
+    ("spec", &[]),
+    ("machine", &[]),
+    ("crypto", &["stdx"]),
+    ("stdx", &[]),
+    ("storage", &["crypto", "machine", "stdx"]),
+    ("raft", &["crypto", "machine", "stdx", "storage"]),
+    ("api", &["machine"]),
+    ("checkout", &["machine", "spec", "stdx"]),
+    ("checkouts", &["api", "checkout", "crypto", "spec", "stdx"]),
+    ("client", &["api", "checkout", "checkouts", "crypto", "machine", "spec", "stdx"]),
+    ("web", &["api", "client", "crypto", "machine"]),
+    ("node", &["api", "checkout", "checkouts", "crypto", "machine", "raft", "spec", "stdx", "storage", "web"]),
+    ("tests", &["*"]),
+    ("bench", &["*"]),
+    ("features", &[]),
+    ("testkit", &[]),
+    ("jepsen", &["*"]),
 ];
 
 /// Libraries that only some source folders may name in code.
@@ -121,17 +106,17 @@ fn crates_depend_only_along_the_map() {
     let allowed: BTreeMap<&str, &[&str]> = EDGES.iter().copied().collect();
     let mut violations = Vec::new();
     for package in &metadata.packages {
-        let Some(edges) = allowed.get(package.name.as_str()) else {
+        let Some(edges) = allowed.get(package.name.trim_start_matches("zyflow-")) else {
             violations.push(format!("{} is not on the map", package.name));
             continue;
         };
         let is_shipped = |kind| kind != cargo_metadata::DependencyKind::Development;
         let shipped = package.dependencies.iter().filter(|dependency| is_shipped(dependency.kind));
-        let used: BTreeSet<&str> = shipped.map(|dependency| dependency.name.as_str()).collect();
+        let used: BTreeSet<&str> = shipped.filter_map(|dependency| dependency.name.strip_prefix("zyflow-")).collect();
         if edges.contains(&"*") {
             continue;
         }
-        for other in used.iter().filter(|name| name.starts_with("zyflow-") && !edges.contains(name)) {
+        for other in used.iter().filter(|name| !edges.contains(name)) {
             violations.push(format!("{} -> {other} is not an edge of the map", package.name));
         }
         for other in edges.iter().filter(|name| !used.contains(*name)) {
@@ -260,11 +245,8 @@ fn documents_name_only_files_that_are_there() {
 #[test]
 fn every_shipped_part_is_on_the_page_that_draws_the_map() {
     let map = read("ARCHITECTURE.md");
-    let missing: Vec<String> = EDGES
-        .iter()
-        .map(|(name, _)| (*name).to_owned())
-        .filter(|name| !map.contains(name.trim_start_matches("zyflow-")))
-        .collect();
+    let missing: Vec<String> =
+        EDGES.iter().map(|(name, _)| (*name).to_owned()).filter(|name| !map.contains(name)).collect();
     assert_none("ARCHITECTURE.md names every crate", &missing);
 }
 

@@ -28,9 +28,10 @@ use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle as Runtime;
 use tokio::sync::watch;
 use tokio::time::timeout;
@@ -286,7 +287,7 @@ pub(crate) struct AgentHome {
 
 impl AgentHome {
     fn projects(&self) -> MutexGuard<'_, BTreeMap<String, Weak<Following>>> {
-        self.projects.lock().unwrap_or_else(PoisonError::into_inner)
+        self.projects.lock()
     }
 
     /// Follows a project, as long as somebody has what this gives.

@@ -1,15 +1,48 @@
-//! Certificates and data keys for a new cluster, by the same script that an administrator uses.
+//! Certificates and data keys for a new cluster.
 
-use std::process::Command;
+use std::error::Error;
+use std::path::Path;
 
-const SCRIPT: &str = include_str!("../../deploy/certificates.sh");
+use zyflow_crypto::join::CertificateFolder;
+use zyflow_crypto::{Role, create_key_file};
 
-/// Runs the script with these arguments.
+use crate::platform::make_private_folder;
+
+const USAGE: &str =
+    "usage: [--days N] DIR CLUSTER {ca | node ID | learner ID | agent ID | client NAME | admin NAME}... | key FILE";
+
+/// Creates the files that `deploy/certificates.sh` creates for these arguments, without running any program.
 ///
 /// # Errors
-/// What it said where it failed.
+/// An argument is invalid, or a file exists or cannot be written.
 pub fn make(arguments: &[&str]) -> Result<(), String> {
-    let output = Command::new("sh").args(["-c", SCRIPT, "certificates.sh"]).args(arguments).output();
-    let output = output.map_err(|error| format!("sh can't be run: {error}"))?;
-    if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()) }
+    create(arguments, None).map_err(|error| error.to_string())
+}
+
+fn create(arguments: &[&str], days: Option<u16>) -> Result<(), Box<dyn Error>> {
+    match arguments {
+        ["--days", days, rest @ ..] => match days.parse() {
+            Ok(days @ 1..=36_500) => create(rest, Some(days)),
+            _ => Err(format!("--days takes 1 to 36500, not '{days}'").into()),
+        },
+        ["key", file] => Ok(create_key_file(Path::new(file)).map(drop)?),
+        [path, cluster, wanted @ ..] if !wanted.is_empty() => {
+            let folder = CertificateFolder { path: Path::new(path), cluster, days };
+            make_private_folder(folder.path).map_err(|error| format!("cannot create {path}: {error}"))?;
+            let mut words = wanted.iter().copied();
+            while let Some(kind) = words.next() {
+                let role = match kind {
+                    "ca" => {
+                        folder.create_ca()?;
+                        continue;
+                    }
+                    "node" => Role::Voter,
+                    _ => Role::ALL.into_iter().find(|role| role.as_str() == kind).ok_or(USAGE)?,
+                };
+                folder.issue(role, words.next().ok_or(USAGE)?)?;
+            }
+            Ok(())
+        }
+        _ => Err(USAGE.into()),
+    }
 }

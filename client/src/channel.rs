@@ -6,9 +6,10 @@
 use crate::error::ClientError;
 use crate::profile::Profile;
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use std::error::Error;
 use std::io;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tonic::transport::{Channel, Endpoint, Uri};
@@ -85,7 +86,7 @@ where
         .map_err(|_| ClientError::Address { address: address.to_owned() })?;
     let stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
     let connector = service_fn(move |_: Uri| {
-        let stream = stream.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let stream = stream.lock().take();
         std::future::ready(stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)))
     });
     let unreachable = |error: tonic::transport::Error| ClientError::Unreachable {

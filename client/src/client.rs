@@ -13,11 +13,12 @@ use crate::channel::{channel, in_process, status_error, was_sent};
 use crate::error::ClientError;
 use crate::pipeline::{Pipeline, Slot, inherited_span};
 use crate::profile::Profile;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::num::NonZeroUsize;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 use tokio::io::DuplexStream;
@@ -35,6 +36,7 @@ use zyflow_api::{ApiError, MESSAGE_BYTES_MAX};
 use zyflow_crypto::{Connector, TlsMaterial};
 use zyflow_machine::command::{Body, Command};
 use zyflow_machine::outcome::Outcome;
+use zyflow_stdx::Backoff;
 
 /// First pause before a retry; doubled each time. Short: an election takes a second, a new connection milliseconds.
 const BACKOFF_MIN: Duration = Duration::from_millis(20);
@@ -92,12 +94,12 @@ struct Node {
 
 impl Node {
     fn hear(&self) {
-        *locked(&self.heard) = Some(Instant::now());
+        *self.heard.lock() = Some(Instant::now());
     }
 
     /// Since when it has been silent; `None` = it has never said anything.
     fn heard(&self) -> Option<Instant> {
-        *locked(&self.heard)
+        *self.heard.lock()
     }
 }
 
@@ -332,14 +334,14 @@ impl Client {
     pub async fn node_status(&self, node: usize, within: Duration) -> Result<v1::NodeStatusResponse, ClientError> {
         let ask = |mut admin: AdminClient<Channel>| async move { admin.node_status(v1::NodeStatusRequest {}).await };
         let status = self.admin(node, within, ask).await?;
-        locked(&self.shared.known).insert(status.node_id, node);
+        self.shared.known.lock().insert(status.node_id, node);
         Ok(status)
     }
 
     /// Which endpoint (counted from 0) is this node, as far as statuses have told.
     #[must_use]
     pub fn endpoint_of(&self, node_id: u64) -> Option<usize> {
-        locked(&self.shared.known).get(&node_id).copied()
+        self.shared.known.lock().get(&node_id).copied()
     }
 
     /// Proposes one command, the last of its session or not, on the connection `slot` until it is decided or `within` is over.
@@ -403,7 +405,7 @@ impl Client {
         Fut: Future<Output = Result<T, ClientError>>,
     {
         let end = Instant::now() + within;
-        let (mut last, mut may_apply, mut backoff) = (None, false, BACKOFF_MIN);
+        let (mut last, mut may_apply, mut backoff) = (None, false, Backoff::new(BACKOFF_MIN, BACKOFF_MAX));
         if trying != Trying::Often && self.shared.nodes.len() > 1 {
             Box::pin(self.prefer_whoever_answers(within)).await;
         }
@@ -439,8 +441,7 @@ impl Client {
                     }
                 }
             }
-            sleep(backoff.min(end.saturating_duration_since(Instant::now()))).await;
-            backoff = (backoff * 2).min(BACKOFF_MAX);
+            sleep(backoff.next_delay().min(end.saturating_duration_since(Instant::now()))).await;
         }
     }
 
@@ -590,11 +591,6 @@ fn ends_a_script(error: &ClientError) -> bool {
         return error.code == ErrorCode::Deadline;
     }
     matches!(error, ClientError::Unreachable { .. })
-}
-
-/// Both tables hold values whose every step leaves them whole.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Of two failed tries the one that says more: what a node said, over that another isn't there.

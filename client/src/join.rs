@@ -15,7 +15,7 @@ use crate::node_config::{HttpSection, LogSection, NodeConfig, NodeSection, PortS
 use crate::platform::make_private_folder;
 use crate::profile::Profile;
 use serde::Serialize;
-use std::io::{self, Write};
+use std::io::{self};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -26,6 +26,7 @@ use zyflow_crypto::join::{AuthorityError, JoinToken, NodeKey};
 use zyflow_crypto::{
     KeyFileError, TlsError, TlsFiles, TlsMaterial, key_file_text, key_text, parse_key_text, store_key_file,
 };
+use zyflow_stdx::atomic_file;
 
 /// Says whom a folder is for; there from its beginning.
 const MARK_FILE: &str = "joining";
@@ -321,15 +322,7 @@ pub(crate) fn write_toml(path: &Path, value: &impl Serialize) -> Result<(), Join
 }
 
 pub(crate) fn write_whole(path: &Path, text: &str) -> Result<(), JoinError> {
-    let folder = path.parent().unwrap_or(Path::new("."));
-    let written = || {
-        let mut file = tempfile::NamedTempFile::new_in(folder)?;
-        file.write_all(text.as_bytes())?;
-        file.as_file().sync_all()?;
-        file.persist(path)?;
-        std::fs::File::open(folder)?.sync_all()
-    };
-    written().map_err(|source| JoinError::File { path: path.to_owned(), source })
+    atomic_file::replace(path, text.as_bytes()).map_err(|source| JoinError::File { path: path.to_owned(), source })
 }
 
 #[cfg(test)]

@@ -14,9 +14,10 @@
 
 use crate::channel::{status_error, was_sent};
 use crate::error::ClientError;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::{Semaphore, mpsc, oneshot};
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
@@ -107,7 +108,7 @@ impl<Q: Piped> Slot<Q> {
 
     /// The open stream; a broken one is replaced, unless the node knows no such call.
     pub(crate) fn get(&self, address: &str, channel: &Channel) -> Arc<Pipeline<Q>> {
-        let mut current = locked(&self.current);
+        let mut current = self.current.lock();
         current.take_if(|pipeline| pipeline.has_ended() && !pipeline.is_unknown());
         let open = || Arc::new(Pipeline::open(address, channel.clone(), self.parent.clone()));
         Arc::clone(current.get_or_insert_with(open))
@@ -152,17 +153,17 @@ impl<Q: Piped> Pipeline<Q> {
 
     /// Whether every further call would fail.
     fn has_ended(&self) -> bool {
-        locked(&self.waiting).ended.is_some()
+        self.waiting.lock().ended.is_some()
     }
 
     /// Whether the node is of a release that has no such stream.
     pub(crate) fn is_unknown(&self) -> bool {
-        Q::IS_NEWER && locked(&self.waiting).ended.as_ref().is_some_and(|status| status.code() == Code::Unimplemented)
+        Q::IS_NEWER && self.waiting.lock().ended.as_ref().is_some_and(|status| status.code() == Code::Unimplemented)
     }
 
     /// Whether there was no connection to open the stream on, so that nothing was sent.
     pub(crate) fn was_never_open(&self) -> bool {
-        locked(&self.waiting).ended.as_ref().is_some_and(|status| !was_sent(status))
+        self.waiting.lock().ended.as_ref().is_some_and(|status| !was_sent(status))
     }
 
     /// Sends one request (its `call` is set here) and waits for the answer.
@@ -171,7 +172,7 @@ impl<Q: Piped> Pipeline<Q> {
         let call = self.next_call.fetch_add(1, Ordering::Relaxed);
         let (answer, answered) = oneshot::channel();
         let _entry = {
-            let mut waiting = locked(&self.waiting);
+            let mut waiting = self.waiting.lock();
             if let Some(status) = &waiting.ended {
                 return Err(status_error(&self.address, status));
             }
@@ -183,7 +184,7 @@ impl<Q: Piped> Pipeline<Q> {
         if let Ok(response) = answered.await {
             return Ok(response);
         }
-        let ended = locked(&self.waiting).ended.clone();
+        let ended = self.waiting.lock().ended.clone();
         let status = ended.unwrap_or_else(|| Status::unavailable("the stream is closing"));
         Err(status_error(&self.address, &status))
     }
@@ -203,18 +204,13 @@ struct Entry<'a, A> {
 
 impl<A> Drop for Entry<'_, A> {
     fn drop(&mut self) {
-        locked(self.waiting).calls.remove(&self.call);
+        self.waiting.lock().calls.remove(&self.call);
     }
-}
-
-/// Every step leaves the table and the slot whole, so a panic elsewhere doesn't spoil them.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 async fn read<Q: Piped>(channel: Channel, call: Request<ReceiverStream<Q>>, waiting: Arc<Mutex<Waiting<Q::Answer>>>) {
     let status = answers(channel, call, &waiting).await;
-    let mut waiting = locked(&waiting);
+    let mut waiting = waiting.lock();
     waiting.ended = Some(status);
     waiting.calls.clear();
 }
@@ -232,7 +228,7 @@ async fn answers<Q: Piped>(
     loop {
         match stream.message().await {
             Ok(Some(response)) => {
-                let caller = locked(waiting).calls.remove(&Q::number_of(&response));
+                let caller = waiting.lock().calls.remove(&Q::number_of(&response));
                 // A caller that has given up is no longer in the table, or has dropped its end: nobody to tell.
                 if let Some(caller) = caller {
                     drop(caller.send(response));

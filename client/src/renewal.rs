@@ -9,7 +9,7 @@ use crate::code::Code;
 use crate::error::ClientError;
 use crate::profile::Profile;
 use std::fs;
-use std::io::{self, Write};
+use std::io::{self};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use tokio::time::timeout;
@@ -17,6 +17,7 @@ use zyflow_api::v1;
 use zyflow_api::v1::admin_client::AdminClient;
 use zyflow_crypto::join::{AuthorityError, renewal_request};
 use zyflow_crypto::{TlsError, TlsMaterial, Validity};
+use zyflow_stdx::atomic_file::Staged;
 
 /// How long after a try that came to nothing the next one is.
 const PAUSE: Duration = Duration::from_hours(24);
@@ -99,15 +100,10 @@ fn keep(profile: &Profile, renewed: &str) -> Result<(), RenewError> {
     let failed = |source| RenewError::File { path: profile.cert.clone(), source };
     // Where a link leads there, the link stays.
     let cert = profile.cert.canonicalize().map_err(failed)?;
-    let mut file = tempfile::NamedTempFile::new_in(folder_of(&cert)).map_err(failed)?;
-    file.write_all(renewed.as_bytes()).and_then(|()| file.as_file().sync_all()).map_err(failed)?;
+    let file = Staged::new(&cert, renewed.as_bytes()).map_err(failed)?;
     let files = Profile { cert: file.path().to_owned(), ..profile.clone() }.tls_files();
     TlsMaterial::load(&files, Some(&profile.cluster))?;
-    // Whoever could read the old one can read the new one.
-    let permissions = fs::metadata(&cert).map_err(failed)?.permissions();
-    file.as_file().set_permissions(permissions).map_err(failed)?;
-    file.persist(&cert).map_err(|error| failed(error.error))?;
-    Ok(())
+    file.keep_permissions().and_then(Staged::replace).map_err(failed)
 }
 
 async fn ask(client: &Client, request: v1::RenewCertificateRequest, within: Duration) -> Result<String, ClientError> {
@@ -128,10 +124,6 @@ async fn ask(client: &Client, request: v1::RenewCertificateRequest, within: Dura
             Err(error) => return Err(error),
         }
     }
-}
-
-fn folder_of(path: &Path) -> &Path {
-    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// There while a certificate waits for its renewal.

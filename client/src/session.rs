@@ -6,8 +6,8 @@
 
 use crate::client::Client;
 use crate::error::ClientError;
-use std::sync::{Mutex, PoisonError};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use parking_lot::Mutex;
+use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
 use zyflow_machine::command::{Author, Body, Command};
@@ -130,10 +130,7 @@ impl Session {
     }
 
     fn author(&self) -> Author {
-        // A clock before 1970 is shown as 1970: the author's clock is text for people, nothing compares it.
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let clock_ms = u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX);
-        Author { name: self.author.clone(), clock_ms }
+        Author { name: self.author.clone(), clock_ms: zyflow_stdx::time::wall_clock_ms() }
     }
 
     /// The number of the next request; opens the session first where there is none.
@@ -154,7 +151,7 @@ impl Session {
     /// Opens it, if it isn't open: whoever does so early waits less when there is something to propose.
     pub(crate) async fn open(&self, end: Instant) -> Result<(), ClientError> {
         let _opening = self.opening.lock().await;
-        if self.numbering.lock().unwrap_or_else(PoisonError::into_inner).is_some() {
+        if self.numbering.lock().is_some() {
             return Ok(());
         }
         let command = Command { request: None, author: self.author(), body: Body::OpenSession };
@@ -167,12 +164,12 @@ impl Session {
             address: "the cluster".to_owned(),
             problem: format!("the opening of a session with {outcome:?}"),
         })?;
-        *self.numbering.lock().unwrap_or_else(PoisonError::into_inner) = Some(Numbering { id, next: 1 });
+        *self.numbering.lock() = Some(Numbering { id, next: 1 });
         Ok(())
     }
 
     fn numbered(&self) -> Option<RequestId> {
-        let mut numbering = self.numbering.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut numbering = self.numbering.lock();
         numbering.as_mut().map(|numbering| {
             numbering.next += 1;
             RequestId { session: numbering.id, seq: numbering.next - 1 }
@@ -181,7 +178,7 @@ impl Session {
 
     /// Forgets an expired session, unless another caller has opened a new one already.
     fn forget(&self, expired: SessionId) {
-        let mut numbering = self.numbering.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut numbering = self.numbering.lock();
         if numbering.as_ref().is_some_and(|numbering| numbering.id == expired) {
             *numbering = None;
         }

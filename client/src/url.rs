@@ -1,7 +1,6 @@
 //! Addresses of HTTP servers to which secrets may be sent.
 
 use reqwest::Url;
-use std::error::Error;
 use std::net::IpAddr;
 
 /// An address at which nobody else can listen in: `https`, or this machine.
@@ -26,11 +25,7 @@ pub fn is_loopback(url: &Url) -> bool {
 /// Why a request failed, with its causes and without its address.
 #[must_use]
 pub fn failure_of(error: reqwest::Error) -> String {
-    let error: &dyn Error = &error.without_url();
-    std::iter::successors(Some(error), |error| (*error).source())
-        .map(ToString::to_string)
-        .collect::<Vec<_>>()
-        .join(": ")
+    zyflow_stdx::error_chain(&error.without_url())
 }
 
 #[cfg(test)]

@@ -22,6 +22,7 @@ use zyflow_api::{ConvertError, v1};
 use zyflow_machine::event::{Fact, Provenance};
 use zyflow_machine::id::{EventId, RecordId, Revision};
 use zyflow_machine::record::Kind;
+use zyflow_stdx::Backoff;
 
 /// A node says something once a second, also while it looks for the beginning; one that is silent for so long is taken for gone.
 const SILENCE_MAX: Duration = Duration::from_secs(5);
@@ -153,7 +154,7 @@ impl Watch {
     /// See [`ClientError`]; the code is `REVISION` where the watch would begin below the horizon or in the future.
     pub async fn next(&mut self) -> Result<Option<News>, ClientError> {
         let mut silent_since = Instant::now();
-        let mut backoff = BACKOFF_MIN;
+        let mut backoff = Backoff::new(BACKOFF_MIN, BACKOFF_MAX);
         loop {
             if self.is_over {
                 return Ok(None);
@@ -172,8 +173,7 @@ impl Watch {
                         return Err(ClientError::Deadline { waited, last: Some(Box::new(error)), may_apply: false });
                     }
                     self.node = (self.node + 1) % self.client.endpoints().len();
-                    sleep(backoff).await;
-                    backoff = (backoff * 2).min(BACKOFF_MAX);
+                    sleep(backoff.next_delay()).await;
                 }
             }
         }

@@ -6,9 +6,10 @@
 //! A run writes it as JSON lines while it happens ([`Recorder`]), so that nothing is lost when a run is interrupted.
 
 use std::io::{BufWriter, Write};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Instant;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 /// Who did something.
@@ -140,7 +141,7 @@ impl Recorder {
     }
 
     fn note(&self, process: Process, node: Option<u64>, function: &str, end: End) {
-        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut written = self.written.lock();
         let entry = Entry {
             index: u64::try_from(written.entries.len()).unwrap_or(u64::MAX),
             // Read under the lock, so that time and index have one order.
@@ -168,13 +169,13 @@ impl Recorder {
     /// How many operations were done so far, and how many faults took effect.
     #[must_use]
     pub fn counts(&self) -> (usize, usize) {
-        let written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let written = self.written.lock();
         (written.operations, written.faults)
     }
 
     /// Reads the entries so far without copying them. Recording waits meanwhile.
     pub(crate) fn inspect<T>(&self, read: impl FnOnce(&[Entry]) -> T) -> T {
-        read(&self.written.lock().unwrap_or_else(PoisonError::into_inner).entries)
+        read(&self.written.lock().entries)
     }
 
     /// Everything so far.
@@ -182,7 +183,7 @@ impl Recorder {
     /// # Errors
     /// Where a line could not be written: the file then lacks what this has.
     pub fn entries(&self) -> std::io::Result<Vec<Entry>> {
-        let mut written = self.written.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut written = self.written.lock();
         written.lines.flush()?;
         match written.failure.take() {
             Some(error) => Err(error),

@@ -24,9 +24,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use tracing::{error, info, warn};
 use zyflow_machine::id::Revision;
 use zyflow_raft::{Consensus, PeerDigests, Verdict, judge};
+use zyflow_stdx::error_chain;
 use zyflow_storage::tables::{Digests, Tables, TablesError};
-
-use crate::checkouts::error_chain;
 
 /// How long the others may take to answer; they have to get to the revision first.
 const ANSWER_DEADLINE: Duration = Duration::from_secs(5);

@@ -11,11 +11,11 @@ use jiff::Timestamp;
 use serde_json::json;
 use zyflow_crypto::{Lineage, load_key_ring};
 use zyflow_machine::id::{ClusterTime, Revision};
+use zyflow_stdx::error_chain;
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::backup::{Archive, BackupError, Moment, RestorePlan, restore};
 use zyflow_storage::types::NodeInfo;
 
-use crate::checkouts::error_chain;
-use crate::cluster::wall_clock_ms;
 use crate::config::Config;
 use crate::keys;
 use crate::services::moment::shown;

@@ -8,11 +8,13 @@
 //!     └────────────────────────────────────────────────────────────── it succeeded ──┘
 //! ```
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
+use zyflow_stdx::Backoff;
 
 /// Failures in a row after which nobody is let through: so many calls wait in vain.
 const FAILURES_MAX: u32 = 3;
@@ -90,7 +92,7 @@ impl Breaker {
     }
 
     fn circuit(&self) -> MutexGuard<'_, Circuit> {
-        self.circuit.lock().unwrap_or_else(PoisonError::into_inner)
+        self.circuit.lock()
     }
 }
 
@@ -98,7 +100,7 @@ impl Breaker {
 #[derive(Debug)]
 struct Circuit {
     state: State,
-    pause: Duration,
+    backoff: Backoff,
 }
 
 /// Where a breaker stands.
@@ -114,7 +116,7 @@ enum State {
 
 impl Circuit {
     fn new() -> Self {
-        Self { state: State::Closed { failures: 0 }, pause: PAUSE_MIN }
+        Self { state: State::Closed { failures: 0 }, backoff: Backoff::new(PAUSE_MIN, PAUSE_MAX) }
     }
 
     /// Whether somebody may go now; each who is told so reports how it went.
@@ -143,11 +145,11 @@ impl Circuit {
             }
             // Those that were on their way when it opened say nothing new.
             State::Open { .. } => return None,
-            State::Closed { .. } => {}
-            State::Trying => self.pause = (self.pause * 2).min(PAUSE_MAX),
+            State::Closed { .. } | State::Trying => {}
         }
-        self.state = State::Open { until: now + self.pause };
-        Some(self.pause)
+        let pause = self.backoff.next_delay();
+        self.state = State::Open { until: now + pause };
+        Some(pause)
     }
 
     /// Whether nobody is let through as usual.

@@ -10,12 +10,13 @@
 //! same key.
 
 use std::fs;
-use std::io::{self, Write};
+use std::io::{self};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep, timeout};
@@ -28,8 +29,9 @@ use zyflow_crypto::tls::ReloadError;
 use zyflow_crypto::{
     Acceptor, ConnectError, Connector, TlsError, TlsFiles, TlsMaterial, Validity, connect_without_certificate,
 };
+use zyflow_stdx::atomic_file::Staged;
+use zyflow_stdx::error_chain;
 
-use crate::checkouts::error_chain;
 use crate::config::Config;
 use crate::joining::{Joining, JoiningError};
 
@@ -200,7 +202,7 @@ impl Source {
         let stream = Arc::new(Mutex::new(Some(TokioIo::new(stream))));
         // The connection is there already; for one call no other is made.
         let connector = tower::service_fn(move |_: Uri| {
-            let stream = stream.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let stream = stream.lock().take();
             std::future::ready(stream.ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected)))
         });
         let asking = async {
@@ -215,14 +217,11 @@ impl Source {
 
     /// Keeps a renewed certificate, if it is one for this node.
     fn keep(&self, pem: &str) -> Result<(), RenewError> {
-        let folder = self.renewed.parent().unwrap_or(Path::new("."));
         let failed = |source| RenewError::File { path: self.renewed.clone(), source };
-        let mut file = tempfile::NamedTempFile::new_in(folder).map_err(failed)?;
-        file.write_all(pem.as_bytes()).and_then(|()| file.as_file().sync_all()).map_err(failed)?;
+        let file = Staged::new(&self.renewed, pem.as_bytes()).map_err(failed)?;
         let files = TlsFiles { cert: file.path().to_owned(), ..self.files.clone() };
         TlsMaterial::load(&files, Some(&self.cluster))?;
-        file.persist(&self.renewed).map_err(|error| failed(error.error))?;
-        fs::File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)
+        file.replace().map_err(failed)
     }
 
     /// What the files hold, so that a change shows.

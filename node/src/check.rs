@@ -4,9 +4,9 @@ use std::fs::File;
 use std::path::Path;
 
 use zyflow_crypto::TlsError;
+use zyflow_stdx::error_chain;
 
 use crate::certificates::{Source, check_owner};
-use crate::checkouts::error_chain;
 use crate::config::Config;
 
 /// What is worth a look though the node would start.

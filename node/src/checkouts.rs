@@ -9,9 +9,10 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle as Runtime;
 use zyflow_checkout::{CheckoutStatus, Cluster, Config, StateSeal, Timing, WritePolicy};
@@ -21,6 +22,7 @@ use zyflow_checkouts::{CheckoutsError, Home, ask_disk, folder_at};
 use zyflow_crypto::Role;
 use zyflow_machine::id::Revision;
 use zyflow_machine::signature::of_checkout;
+pub use zyflow_stdx::error_chain;
 
 use crate::cluster::NodeCluster;
 use crate::forget::Left;
@@ -153,7 +155,7 @@ pub(crate) async fn still_remembering(checkouts: &Checkouts, by: Revision) -> Le
 
 impl NodeHome {
     fn set_owner(&self, state: String, owner: &Asker, others: &[Binding]) -> Result<(), CheckoutsError> {
-        let mut owners = self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut owners = self.owners.lock();
         owners.retain(|state, _| others.iter().any(|binding| binding.state == *state));
         owners.insert(state, Owner { name: owner.name.clone(), role: owner.certificate.to_string() });
         self.list.write(OWNERS, &*owners)
@@ -164,7 +166,7 @@ impl Home for NodeHome {
     type Cluster = NodeCluster;
 
     fn open(&self, binding: &Binding) -> (NodeCluster, Config) {
-        let owners = self.owners.lock().unwrap_or_else(PoisonError::into_inner);
+        let owners = self.owners.lock();
         let owner = owners.get(&binding.state).and_then(Owner::asker);
         let whose = owner.as_ref().map(|owner| owner.name.as_str());
         let config = Config {
@@ -208,11 +210,4 @@ impl Owner {
         let certificate = Role::ALL.into_iter().find(|role| role.as_str() == self.role)?;
         Some(Asker::known(&self.name, certificate))
     }
-}
-
-/// An error with all its causes on one line.
-#[must_use]
-pub fn error_chain(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(error.source(), |cause| cause.source());
-    causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
 }

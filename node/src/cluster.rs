@@ -3,9 +3,10 @@
 //! A checkout numbers its own requests, so everything here may be repeated. Reads never wait for a quorum.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use zyflow_checkout::{Cluster, ClusterDocument, ClusterError, Touched, Undone, spec_block};
@@ -18,6 +19,7 @@ use zyflow_machine::record::{Kind, Project, Record, TaskFields};
 use zyflow_machine::view::{Stored, View};
 use zyflow_raft::Consensus;
 use zyflow_spec::Known;
+pub use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::{Tables, TablesError};
 
 use crate::metrics::{Metrics, Stage};
@@ -58,13 +60,6 @@ impl NodeCluster {
     fn tables(&self) -> Result<&Tables, ClusterError> {
         self.consensus.failure().map_or(Ok(&self.tables), |reason| Err(ClusterError::Unavailable(reason)))
     }
-}
-
-/// Now, for people to read; never compared.
-#[must_use]
-pub fn wall_clock_ms() -> u64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 fn read_error(error: TablesError) -> ClusterError {
@@ -108,7 +103,7 @@ impl Cluster for NodeCluster {
     }
 
     fn wrote(&self, change: RecordId, since: Revision) {
-        let touched = self.touched.lock().unwrap_or_else(PoisonError::into_inner);
+        let touched = self.touched.lock();
         if let Some((_, ClusterTime(millis))) = touched.of_change(change, since).next() {
             Metrics::time_sync_since(Stage::Written, SystemTime::UNIX_EPOCH + Duration::from_millis(millis));
         }
@@ -118,7 +113,7 @@ impl Cluster for NodeCluster {
     fn project(&self, name: &str) -> Result<Option<(RecordId, Project)>, ClusterError> {
         let view = self.tables()?.view(None).map_err(read_error)?;
         let found = view.project_named(name).map_err(read_error)?;
-        *self.project.lock().unwrap_or_else(PoisonError::into_inner) = found.as_ref().map(|(id, _)| *id);
+        *self.project.lock() = found.as_ref().map(|(id, _)| *id);
         Ok(found.and_then(|(id, stored)| match &stored.record {
             Some(Record::Project(project)) => Some((id, project.clone())),
             _ => None,
@@ -194,8 +189,8 @@ impl Cluster for NodeCluster {
 
     fn touched(&self, since: Revision) -> Touched {
         // A poisoned lock means that a holder panicked; the log is then only a hint that may lack its newest entries.
-        let mut touched = self.touched.lock().unwrap_or_else(PoisonError::into_inner).since(since);
-        let own = *self.project.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut touched = self.touched.lock().since(since);
+        let own = *self.project.lock();
         // A checkout takes a change that it doesn't know for a new one, and lists its whole project again.
         if let (Touched::Changes { changes, .. }, Some(own), Ok(view)) = (&mut touched, own, self.tables.view(None)) {
             let is_foreign = |stored: Arc<Stored>| stored.kind == Kind::Change && stored.parent != own;

@@ -406,13 +406,7 @@ impl FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let parsed = split_unit(text).and_then(|(number, unit)| match unit {
-            "ms" => Some(Duration::from_millis(number)),
-            "s" => Some(Duration::from_secs(number)),
-            "m" => Some(Duration::from_secs(number.checked_mul(60)?)),
-            _ => None,
-        });
-        parsed
+        zyflow_stdx::time::parse_duration(text)
             .map(Self)
             .ok_or_else(|| format!("`{text}` is not a duration: write it with its unit, for example \"150ms\""))
     }
@@ -653,6 +647,13 @@ mod tests {
             assert!(EXAMPLE.contains(from), "{from} is not in the example");
             let error = load(&EXAMPLE.replacen(from, to, 1)).unwrap_err();
             assert!(error.contains(expected), "{from} -> {to}: {error}");
+        }
+    }
+
+    #[test]
+    fn durations_take_the_units_of_the_command_line() {
+        for (text, millis) in [("0s", 0), ("150ms", 150), ("60m", 3_600_000), ("1h", 3_600_000), ("2d", 172_800_000)] {
+            assert_eq!(text.parse(), Ok(Span(Duration::from_millis(millis))));
         }
     }
 }

@@ -10,10 +10,11 @@
 //! It runs on a thread of its own: encoding keeps nothing else from its work.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use prost::Message;
 use tokio::sync::broadcast::error::TryRecvError;
 use tokio::sync::{broadcast, watch};
@@ -104,7 +105,7 @@ impl Feeds {
 
     fn open(&self) -> MutexGuard<'_, BTreeMap<RecordId, broadcast::Sender<Piece>>> {
         // A map whose every step leaves it whole.
-        self.0.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.open.lock()
     }
 
     /// Fills the feeds until the node stops.

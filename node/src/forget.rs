@@ -26,10 +26,11 @@ use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::limits::FORGOTTEN_RECORDS_MAX;
 use zyflow_machine::outcome::Outcome;
 use zyflow_raft::{Consensus, Consistency, NodeId, Standing};
+use zyflow_stdx::error_chain;
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::{Tables, TextsFound};
 
-use crate::checkouts::{Checkouts, error_chain, still_remembering};
-use crate::cluster::wall_clock_ms;
+use crate::checkouts::{Checkouts, still_remembering};
 use crate::rights::{Asker, Rights};
 use crate::services::{read_error, tables_error};
 

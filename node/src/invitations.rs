@@ -12,8 +12,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use zyflow_crypto::join::{Authority, Invitation, Request, SecretHash};
+use zyflow_stdx::time::wall_clock_ms;
 
-use crate::cluster::wall_clock_ms;
 use crate::joining::{JoiningError, TTL_MAX, Waiting, read, shown, store};
 
 /// Links that are good at one time: a large team that begins on one day.

@@ -11,15 +11,16 @@
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use zyflow_crypto::join::{Authority, AuthorityError, Invitation, JoinToken, Renewal, Request, SecretHash};
 use zyflow_crypto::{Identity, RandomError, Role};
+use zyflow_stdx::atomic_file;
+use zyflow_stdx::time::wall_clock_ms;
 
-use crate::cluster::wall_clock_ms;
 use crate::config::Join;
 use crate::invitations::Invitations;
 
@@ -154,7 +155,7 @@ impl Joining {
     /// # Errors
     /// Too many are good already, or it can't be stored.
     pub fn make(&self, role: Role, ids: &BTreeSet<u64>, ttl: Duration) -> Result<(JoinToken, u64), JoiningError> {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.turn.lock();
         let now = wall_clock_ms();
         let mut ids = ids.clone();
         let mut good = 0;
@@ -185,7 +186,7 @@ impl Joining {
     /// # Errors
     /// The token isn't known, or its file can't be read.
     pub fn is_unused(&self, node_id: u64, secret: &[u8]) -> Result<bool, JoiningError> {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.turn.lock();
         Ok(self.kept(node_id, secret)?.key.is_none())
     }
 
@@ -202,7 +203,7 @@ impl Joining {
         request: &[u8],
         ids: Option<&BTreeSet<u64>>,
     ) -> Result<String, JoiningError> {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.turn.lock();
         let mut kept = self.kept(node_id, secret)?;
         let role = Role::ALL.into_iter().find(|role| role.as_str() == kept.role).ok_or(JoiningError::Unknown)?;
         let request = Request::parse(request)?;
@@ -231,7 +232,7 @@ impl Joining {
     /// # Errors
     /// Too many are good already, or it can't be stored.
     pub fn invite(&self, name: &str, ttl: Duration) -> Result<(Invitation, u64), JoiningError> {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.turn.lock();
         self.invitations.make(name, &self.authority()?, &self.address, ttl)
     }
 
@@ -240,7 +241,7 @@ impl Joining {
     /// # Errors
     /// As [`Joining::redeem`].
     pub fn redeem_invitation(&self, name: &str, secret: &[u8], request: &[u8]) -> Result<String, JoiningError> {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.turn.lock();
         self.invitations.redeem(name, secret, request, (&self.authority()?, &self.cluster), self.asks)
     }
 
@@ -249,7 +250,7 @@ impl Joining {
     /// # Errors
     /// What is kept can't be read.
     pub fn waiting(&self) -> Result<Vec<Waiting>, JoiningError> {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.turn.lock();
         self.all_waiting()
     }
 
@@ -270,7 +271,7 @@ impl Joining {
     /// # Errors
     /// Nobody of that name waits, or it can't be stored.
     pub fn approve(&self, name: &str) -> Result<(), JoiningError> {
-        let _turn = self.turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let _turn = self.turn.lock();
         if !self.all_waiting()?.iter().any(|waiting| waiting.name == name) {
             return Err(JoiningError::NobodyWaits(name.to_owned()));
         }
@@ -323,15 +324,8 @@ impl Joining {
 
 /// Writes a file of what is kept, whole or not at all.
 pub(crate) fn store(path: &Path, kept: &impl Serialize) -> Result<(), JoiningError> {
-    let folder = path.parent().unwrap_or(Path::new("."));
-    let stored = || {
-        let mut file = tempfile::NamedTempFile::new_in(folder)?;
-        serde_json::to_writer(&mut file, kept)?;
-        file.as_file().sync_all()?;
-        file.persist(path)?;
-        std::fs::File::open(folder)?.sync_all()
-    };
-    stored().map_err(file_error(path))
+    let json = serde_json::to_vec(kept).map_err(io::Error::from);
+    json.and_then(|json| atomic_file::replace(path, &json)).map_err(file_error(path))
 }
 
 /// Reads one; `None` = it isn't there.

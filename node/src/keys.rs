@@ -12,10 +12,11 @@ mod source;
 mod vault;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use futures::future::join_all;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::{Mutex as AsyncMutex, watch};
@@ -24,10 +25,10 @@ use tracing::{debug, info, warn};
 use zyflow_crypto::{DataKey, KeyId, KeyStore, KeyStoreError, Lineage};
 use zyflow_machine::level::Level;
 use zyflow_raft::{Consensus, KeyHolder, KeysAsked, KeysHeld, NodeId};
+use zyflow_stdx::error_chain;
 use zyflow_storage::log::LogHandle;
 
 use crate::breaker::Breaker;
-use crate::checkouts::error_chain;
 use crate::config::Config;
 
 pub use source::{SourceError, load};
@@ -302,11 +303,11 @@ impl Keys {
     }
 
     fn fetched(&self) -> MutexGuard<'_, BTreeMap<KeyId, Instant>> {
-        self.fetched.lock().unwrap_or_else(PoisonError::into_inner)
+        self.fetched.lock()
     }
 
     fn needs(&self) -> MutexGuard<'_, Needs> {
-        self.needs.lock().unwrap_or_else(PoisonError::into_inner)
+        self.needs.lock()
     }
 
     /// Lets go of keys that nothing needs, and of what needs them.

@@ -20,6 +20,7 @@ mod console;
 mod feeds;
 pub mod forget;
 pub mod http;
+mod http_client;
 mod invitations;
 pub mod joining;
 pub mod keys;

@@ -6,10 +6,10 @@ use std::process::ExitCode;
 use clap::Parser;
 #[cfg(feature = "planted")]
 use zyflow_machine::planted::Bug;
-use zyflow_node::checkouts::error_chain;
 use zyflow_node::config::Config;
 use zyflow_node::options::{Args, Command, Options};
 use zyflow_node::{backup, check, run, telemetry};
+use zyflow_stdx::error_chain;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;

@@ -20,10 +20,9 @@ use zyflow_machine::id::{ClusterTime, Revision};
 use zyflow_machine::outcome::Outcome;
 use zyflow_machine::record::{Record, Retention};
 use zyflow_raft::{Consensus, Role};
+use zyflow_stdx::error_chain;
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::{Tables, TablesError};
-
-use crate::checkouts::error_chain;
-use crate::cluster::wall_clock_ms;
 
 /// How often a leader looks whether something may go.
 const LOOK_INTERVAL: Duration = Duration::from_secs(10);

@@ -20,10 +20,11 @@ pub(crate) mod sessions;
 mod until;
 
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tonic::Request;
@@ -34,9 +35,9 @@ use zyflow_machine::id::{ClusterTime, RecordId, Revision};
 use zyflow_machine::record::{Principal, Record, Role};
 use zyflow_machine::view::View;
 use zyflow_raft::{Consensus, Consistency};
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::{Tables, TablesError, TablesView};
 
-use crate::cluster::wall_clock_ms;
 use crate::services::tables_error;
 pub(crate) use allowed::certificate_of;
 use allowed::{Allowed, Sight};
@@ -259,7 +260,7 @@ impl Rights {
             return Err(Self::alone());
         }
         let known = {
-            let mut kept = self.0.kept.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut kept = self.0.kept.lock();
             if kept.at != at || kept.found.len() > KEPT_MAX {
                 *kept = Kept { at, found: HashMap::new() };
             }
@@ -270,7 +271,7 @@ impl Rights {
         } else {
             // Read after `at`: it may know of more, and then the next look finds that out.
             let looked = self.find(asker, at).map_err(|error| tables_error(&error))?;
-            let mut kept = self.0.kept.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut kept = self.0.kept.lock();
             if kept.at == at {
                 kept.found.insert(asker.clone(), looked.clone());
             }

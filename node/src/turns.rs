@@ -11,13 +11,14 @@
 
 use std::future::poll_fn;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures::FutureExt;
 use hyper::body::{Body as HttpBody, Frame, SizeHint};
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
 use tonic::Status;
@@ -45,10 +46,6 @@ struct State {
     running_since: Option<Instant>,
 }
 
-fn locked(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Turns {
     /// Starts the task that gives the turns. It ends with the last clone.
     pub(crate) fn start() -> Self {
@@ -64,7 +61,7 @@ impl Turns {
 
     /// A place in the queue; `None`: nobody waits, and the slice has time left.
     fn queue_up(&self) -> Option<oneshot::Receiver<()>> {
-        let mut state = locked(&self.state);
+        let mut state = self.state.lock();
         if state.waiting == 0 && state.used < SLICE {
             return None;
         }
@@ -78,12 +75,12 @@ impl Turns {
 
 async fn give_turns(state: Arc<Mutex<State>>, mut waiting: mpsc::UnboundedReceiver<oneshot::Sender<()>>) {
     while let Some(call) = waiting.recv().await {
-        if locked(&state).used >= SLICE {
+        if state.lock().used >= SLICE {
             // Returns once tokio has run other tasks, and has looked at sockets and timers.
             tokio::task::yield_now().await;
-            locked(&state).used = Duration::ZERO;
+            state.lock().used = Duration::ZERO;
         }
-        locked(&state).waiting -= 1;
+        state.lock().waiting -= 1;
         if call.send(()).is_ok() {
             after_the_woken().await;
         }
@@ -125,9 +122,9 @@ impl<T: Unpin> InTurns<T> {
             self.place = None;
         }
         let since = Instant::now();
-        locked(&self.turns.state).running_since = Some(since);
+        self.turns.state.lock().running_since = Some(since);
         let polled = work(Pin::new(&mut self.inner), context);
-        let mut state = locked(&self.turns.state);
+        let mut state = self.turns.state.lock();
         state.running_since = None;
         state.used += since.elapsed();
         polled
@@ -198,7 +195,7 @@ impl HttpBody for Requests {
     type Error = Status;
 
     fn poll_frame(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Status>>> {
-        if locked(&self.state).running_since.is_some_and(|since| since.elapsed() >= SLICE) {
+        if self.state.lock().running_since.is_some_and(|since| since.elapsed() >= SLICE) {
             context.waker().wake_by_ref();
             return Poll::Pending;
         }

@@ -22,9 +22,8 @@ use zyflow_machine::Level;
 use zyflow_machine::id::Revision;
 use zyflow_machine::outcome::Outcome;
 use zyflow_raft::{Consensus, MemberLevel, Role};
+use zyflow_stdx::error_chain;
 use zyflow_storage::layout::{Layout, LayoutError};
-
-use crate::checkouts::error_chain;
 
 /// How often is looked whether there is something to do: a few heartbeats.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);

@@ -10,18 +10,17 @@ mod source;
 use std::time::Duration;
 
 use bytes::Bytes;
-use http_body_util::{BodyExt, Full, Limited};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::{Connect, HttpConnector};
-use hyper_util::rt::TokioExecutor;
+use reqwest::{Client, Url};
 use tokio::sync::{mpsc, watch};
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::{debug, warn};
 use zyflow_raft::{Consensus, Role};
+use zyflow_stdx::Backoff;
 use zyflow_storage::tables::Tables;
 
 use crate::breaker::Breaker;
 use crate::config::{Config, NotifyFormat};
+use crate::http_client;
 use source::Source;
 
 /// Notifications that wait to be sent: some hundred bytes each, and more than a chat can be asked to read.
@@ -58,7 +57,7 @@ pub struct Notifier {
     format: NotifyFormat,
     /// Where links lead, if others can reach the console.
     console: Option<String>,
-    address: hyper::Uri,
+    address: Url,
 }
 
 impl Notifier {
@@ -69,8 +68,8 @@ impl Notifier {
     pub fn new(config: &Config, consensus: Consensus, tables: Tables) -> Result<Self, NotifyError> {
         let webhook = config.notify.webhook.as_str();
         let wrong = || NotifyError::Address(webhook.to_owned());
-        let address: hyper::Uri = webhook.parse().map_err(|_| wrong())?;
-        if !matches!(address.scheme_str(), Some("http" | "https")) || address.host().is_none() {
+        let address: Url = webhook.parse().map_err(|_| wrong())?;
+        if !matches!(address.scheme(), "http" | "https") || address.host().is_none() {
             return Err(wrong());
         }
         let source = Source::new(tables, &config.notify.events);
@@ -88,21 +87,9 @@ impl Notifier {
     ///
     /// # Errors
     /// [`NotifyError::Roots`].
-    pub async fn run(self, stopped: watch::Receiver<bool>) -> Result<(), NotifyError> {
-        if self.address.scheme_str() == Some("http") {
-            self.run_with(HttpConnector::new(), stopped).await;
-            return Ok(());
-        }
-        let roots = hyper_rustls::HttpsConnectorBuilder::new().with_native_roots().map_err(NotifyError::Roots)?;
-        self.run_with(roots.https_only().enable_http1().build(), stopped).await;
-        Ok(())
-    }
-
-    async fn run_with<C>(mut self, connector: C, mut stopped: watch::Receiver<bool>)
-    where
-        C: Connect + Clone + Send + Sync + 'static,
-    {
-        let client = Client::builder(TokioExecutor::new()).build(connector);
+    pub async fn run(mut self, mut stopped: watch::Receiver<bool>) -> Result<(), NotifyError> {
+        let client = http_client::builder(self.address.as_str(), TRY_TIMEOUT).build();
+        let client = client.map_err(|error| NotifyError::Roots(std::io::Error::other(error)))?;
         let (waiting, mut next) = mpsc::channel(WAITING_MAX);
         let finding = async {
             while let Some(notices) = self.source.next().await {
@@ -126,53 +113,35 @@ impl Notifier {
             () = sending => {}
             _ = stopped.wait_for(|is_stopped| *is_stopped) => {}
         }
+        Ok(())
     }
 }
 
 /// Sends one notification, with retries.
-async fn send<C>(client: &Client<C, Full<Bytes>>, address: &hyper::Uri, breaker: &Breaker, body: Bytes)
-where
-    C: Connect + Clone + Send + Sync + 'static,
-{
-    let mut pause = PAUSE;
+async fn send(client: &Client, address: &Url, breaker: &Breaker, body: Bytes) {
+    let mut backoff = Backoff::new(PAUSE, Duration::MAX);
     let mut reason = String::new();
     for attempt in 1..=TRIES_MAX {
         breaker.until_let_through().await;
-        match timeout(TRY_TIMEOUT, send_once(client, address, body.clone())).await {
-            Ok(Ok(())) => {
+        match send_once(client, address, body.clone()).await {
+            Ok(()) => {
                 breaker.close();
                 return debug!(attempt, "a notification was sent to the webhook");
             }
-            Ok(Err(error)) => reason = error,
-            Err(_) => "no answer in time".clone_into(&mut reason),
+            Err(error) => reason = error,
         }
         breaker.failed(&reason);
         if attempt < TRIES_MAX {
-            sleep(pause).await;
-            pause *= 2;
+            sleep(backoff.next_delay()).await;
         }
     }
     warn!(reason, tries = TRIES_MAX, "a notification couldn't be sent to the webhook");
 }
 
-async fn send_once<C>(client: &Client<C, Full<Bytes>>, address: &hyper::Uri, body: Bytes) -> Result<(), String>
-where
-    C: Connect + Clone + Send + Sync + 'static,
-{
-    let request = hyper::Request::post(address.clone())
-        .header("content-type", "application/json")
-        .header("user-agent", concat!("zyflow/", env!("CARGO_PKG_VERSION")))
-        .body(Full::new(body))
-        .map_err(|error| error.to_string())?;
-    let answer = client.request(request).await.map_err(|error| crate::checkouts::error_chain(&error))?;
-    let status = answer.status();
-    // Read to its end, so that the connection can be used again.
-    let read = Limited::new(answer.into_body(), ANSWER_BYTES_MAX).collect().await;
-    match read {
-        _ if !status.is_success() => Err(format!("it answered {status}")),
-        Ok(_) => Ok(()),
-        Err(error) => Err(error.to_string()),
-    }
+async fn send_once(client: &Client, address: &Url, body: Bytes) -> Result<(), String> {
+    let request = client.post(address.clone()).header("content-type", "application/json").body(body);
+    let (status, _) = http_client::send(request, ANSWER_BYTES_MAX).await?;
+    if status.is_success() { Ok(()) } else { Err(format!("it answered {status}")) }
 }
 
 #[cfg(test)]
@@ -185,7 +154,7 @@ mod tests {
     use tokio::net::TcpListener;
 
     /// A receiver that refuses the first request.
-    async fn receiver(seen: Arc<Mutex<Vec<String>>>) -> hyper::Uri {
+    async fn receiver(seen: Arc<Mutex<Vec<String>>>) -> Url {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let hook = move |body: String| async move {
@@ -198,11 +167,11 @@ mod tests {
         format!("http://{address}/hook").parse().unwrap()
     }
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn a_receiver_that_refuses_is_asked_again_until_it_takes_it() {
         let seen = Arc::new(Mutex::new(Vec::new()));
         let address = receiver(Arc::clone(&seen)).await;
-        let client = Client::builder(TokioExecutor::new()).build(HttpConnector::new());
+        let client = http_client::builder(address.as_str(), TRY_TIMEOUT).build().unwrap();
         send(&client, &address, &Breaker::new("webhook"), Bytes::from_static(b"{}")).await;
         assert_eq!(*seen.lock().unwrap(), ["{}", "{}"]);
         let refused = send_once(&client, &"http://127.0.0.1:1/hook".parse().unwrap(), Bytes::new()).await;

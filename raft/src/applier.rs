@@ -26,6 +26,7 @@ use tokio::sync::watch;
 use tracing::{error, info, warn};
 use zyflow_crypto::{KeyRing, Lineage, OpenError, Purpose};
 use zyflow_machine::format::{self, FormatError};
+use zyflow_stdx::error_chain;
 use zyflow_storage::codec::{self, CodecError};
 use zyflow_storage::snapshot::{SnapshotError, SnapshotStore};
 use zyflow_storage::tables::{self, Position, Tables, TablesError};
@@ -34,7 +35,6 @@ use zyflow_storage::types::{
     position_of,
 };
 
-use crate::fatal::chain;
 use crate::forget::Renewing;
 use crate::log::{Log, LogWatch, key_of};
 use crate::metrics::Counters;
@@ -120,7 +120,7 @@ impl Applier {
     /// Notes why this node stops, for people, and says it to openraft.
     fn stop<T>(&self, result: Result<T, ApplyError>) -> Result<T, io::Error> {
         result.map_err(|failure| {
-            let reason = chain(&failure);
+            let reason = error_chain(&failure);
             error!(reason, "this node can't apply the log and stops");
             crate::fatal::set(&self.fatal, || reason);
             io::Error::other(failure)
@@ -203,11 +203,11 @@ impl Applier {
     /// # Errors
     /// Why it doesn't fit, for people.
     pub(crate) async fn check_log(&self, log: &impl Log) -> Result<(), String> {
-        let (applied, _membership) = self.state().map_err(|error| chain(&error))?;
+        let (applied, _membership) = self.state().map_err(|error| error_chain(&error))?;
         let snapshot = self.on_a_thread("looking for the newest snapshot", Self::current).await;
-        let snapshot = snapshot.map_err(|error| chain(&error))?;
+        let snapshot = snapshot.map_err(|error| error_chain(&error))?;
         let snapshot = snapshot.and_then(|snapshot| snapshot.meta.last_log_id);
-        log.check_state(applied, snapshot).await.map_err(|error| chain(error.as_ref()))
+        log.check_state(applied, snapshot).await.map_err(|error| error_chain(error.as_ref()))
     }
 
     /// Work that blocks.
@@ -304,7 +304,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
                 }
                 Ok(_) => {}
                 Err(error) => {
-                    warn!(reason = chain(&error), "no snapshot is built: how much room it needs isn't known");
+                    warn!(reason = error_chain(&error), "no snapshot is built: how much room it needs isn't known");
                     return None;
                 }
             }

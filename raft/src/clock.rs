@@ -9,9 +9,9 @@
 //! Deliberately not here: ordering. Nothing is ordered by clocks.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use zyflow_machine::limits::STAMP_AHEAD_MS_MAX;
 use zyflow_storage::types::NodeId;
@@ -49,7 +49,7 @@ pub(crate) struct PeerClocks {
 impl PeerClocks {
     /// Notes what `peer` said its clock shows.
     pub(crate) fn hear(&self, peer: NodeId, clock_ms: u64, at: Instant) {
-        let mut heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut heard = self.heard.lock();
         heard.insert(peer, (clock_ms, at));
     }
 
@@ -62,7 +62,7 @@ impl PeerClocks {
         voters: &BTreeSet<NodeId>,
         now: Instant,
     ) -> Option<Duration> {
-        let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let heard = self.heard.lock();
         let clock_of = |voter: NodeId| match heard.get(&voter) {
             _ if voter == own.0 => Some(Duration::from_millis(own.1)),
             Some((clock_ms, at)) if now.duration_since(*at) <= PEER_CLOCK_AGE_MAX => {

@@ -1,10 +1,11 @@
 //! The handle of one node's part in its cluster: start it, propose, wait for a read, look at it, change its membership.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use openraft::Raft;
+use parking_lot::Mutex;
 use tokio::net::TcpListener;
 use tokio::sync::{Semaphore, mpsc, oneshot, watch};
 use tokio::task::JoinHandle;
@@ -14,6 +15,7 @@ use zyflow_crypto::{Acceptor, Connector, KeyRing};
 use zyflow_machine::command::Command;
 use zyflow_machine::id::Revision;
 use zyflow_machine::outcome::Outcome;
+use zyflow_stdx::error_chain;
 use zyflow_storage::log::LogStore;
 use zyflow_storage::snapshot::SnapshotStore;
 use zyflow_storage::tables::Tables;
@@ -25,7 +27,7 @@ use crate::applier::snapshots::Began;
 use crate::config::ConsensusConfig;
 use crate::delay::{self, Delays};
 use crate::error::{Fate, ProposeError, ReadError, StartError};
-use crate::fatal::{chain, spawn};
+use crate::fatal::spawn;
 use crate::handover::relieve;
 use crate::log::{Log, lacks_a_key};
 use crate::metrics::{Counters, Counts};
@@ -113,7 +115,7 @@ impl Consensus {
         let (removed, _) = watch::channel(BTreeSet::new());
         let (out_of_service, _) = watch::channel(None);
         let snapshots = SnapshotStore::open(&config.snapshots, SNAPSHOTS_KEPT)
-            .map_err(|error| StartError::Recovery(chain(&error)))?;
+            .map_err(|error| StartError::Recovery(error_chain(&error)))?;
         let handle = log.watch();
         let renewing = Arc::default();
         let (stop, stopped) = watch::channel(false);
@@ -137,10 +139,10 @@ impl Consensus {
         // What can't be opened is waited for later, when the other nodes can be asked for the key.
         let covered = tables.applied().borrow().0;
         let lacks = lacks_a_key(&mut log, covered, &ring).await;
-        if lacks.map_err(|error| StartError::Recovery(chain(&error)))? {
+        if lacks.map_err(|error| StartError::Recovery(error_chain(&error)))? {
             log.forget_committed();
         }
-        applier.load_removed().map_err(|error| StartError::Recovery(chain(&error)))?;
+        applier.load_removed().map_err(|error| StartError::Recovery(error_chain(&error)))?;
         let incoming = net.incoming();
         let peers = Arc::new(Peers::new(
             config.node_id,
@@ -154,7 +156,7 @@ impl Consensus {
         let links = Links { peers: Arc::clone(&peers) };
         let raft = Raft::build(config.node_id, openraft_config, links, log, applier)
             .await
-            .map_err(|error| StartError::Recovery(chain(&error)))?;
+            .map_err(|error| StartError::Recovery(error_chain(&error)))?;
         let sealer = Sealer { ring: Arc::clone(&ring), lineage: config.lineage, counters: Arc::clone(&counters) };
         let shared = Shared {
             config,
@@ -421,7 +423,7 @@ impl Consensus {
         if let Err(error) = self.inner.shared.raft.shutdown().await {
             warn!(%error, "the consensus task ended badly");
         }
-        let tasks = std::mem::take(&mut *self.inner.tasks.lock().unwrap_or_else(PoisonError::into_inner));
+        let tasks = std::mem::take(&mut *self.inner.tasks.lock());
         for task in tasks {
             task.abort();
             match task.await {

@@ -2,9 +2,10 @@
 //!
 //! A timer that rings every 100 ms says how late it was. What holds the thread longer belongs on another one.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 
@@ -31,7 +32,7 @@ struct Spans {
 
 impl Delays {
     fn add(&self, delay: Duration, at: Instant) {
-        let mut spans = self.spans.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut spans = self.spans.lock();
         if spans.begun.is_none_or(|begun| at.duration_since(begun) >= SPAN) {
             *spans = Spans { begun: Some(at), now: Duration::ZERO, before: spans.now };
         }
@@ -40,7 +41,7 @@ impl Delays {
 
     /// The longest of the last minute, or of a little more.
     pub(crate) fn longest(&self) -> Duration {
-        let spans = self.spans.lock().unwrap_or_else(PoisonError::into_inner);
+        let spans = self.spans.lock();
         spans.now.max(spans.before)
     }
 }

@@ -8,21 +8,7 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
-
-/// An error with all its causes, in one line. Causes that their parent's text ends with already are not repeated.
-pub(crate) fn chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut next = error.source();
-    while let Some(cause) = next {
-        let words = cause.to_string();
-        if !text.ends_with(&words) {
-            text.push_str(": ");
-            text.push_str(&words);
-        }
-        next = cause.source();
-    }
-    text
-}
+use zyflow_stdx::error_chain;
 
 /// Notes `reason` unless there is one.
 pub(crate) fn set(fatal: &watch::Sender<Option<Arc<str>>>, reason: impl FnOnce() -> String) {
@@ -76,7 +62,7 @@ pub(crate) async fn follow<E: Error>(
     if let Ok(failed) = part.wait_for(Option::is_some).await
         && let Some(error) = failed.as_ref()
     {
-        set(&fatal, || format!("the {name} failed: {}", chain(error.as_ref())));
+        set(&fatal, || format!("the {name} failed: {}", error_chain(error.as_ref())));
     }
 }
 
@@ -98,8 +84,8 @@ mod tests {
 
     #[test]
     fn a_chain_tells_each_cause_once() {
-        assert_eq!(chain(&Failure::Silent(Cause)), "writing the log: the disk burns");
-        assert_eq!(chain(&Failure::Telling(Cause)), "writing the log: the disk burns");
+        assert_eq!(error_chain(&Failure::Silent(Cause)), "writing the log: the disk burns");
+        assert_eq!(error_chain(&Failure::Telling(Cause)), "writing the log: the disk burns");
     }
 
     #[tokio::test]

@@ -4,9 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use openraft::async_runtime::watch::WatchReceiver;
 use zyflow_machine::id::Revision;
+use zyflow_stdx::error_chain;
 
 use crate::consensus::Consensus;
-use crate::fatal::chain;
 
 /// Up to which entry the log shall go as soon as it can; 0 = none of it.
 #[derive(Debug, Default)]
@@ -38,7 +38,7 @@ impl Consensus {
         };
         let snapshots = shared.snapshots.clone();
         let kept = tokio::task::spawn_blocking(move || snapshots.keep_since(at.0)).await;
-        let are_gone = kept.map_err(|error| error.to_string())?.map_err(|error| chain(&error))?;
+        let are_gone = kept.map_err(|error| error.to_string())?.map_err(|error| error_chain(&error))?;
         let is_done = are_gone && purged >= at.0;
         shared.renewing.forgotten.store(if is_done { 0 } else { at.0 }, Ordering::Relaxed);
         if covered < at.0

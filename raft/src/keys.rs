@@ -10,10 +10,10 @@ use std::time::Duration;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::time::{Instant, timeout_at};
 use zyflow_crypto::KeyId;
+use zyflow_stdx::error_chain;
 use zyflow_storage::types::NodeId;
 
 use crate::consensus::Consensus;
-use crate::fatal::chain;
 use crate::network::peers::Lane;
 use crate::network::proto;
 
@@ -105,7 +105,7 @@ impl Consensus {
     /// # Errors
     /// Why they can't be read, for people.
     pub fn keys_of_snapshots(&self) -> Result<BTreeSet<KeyId>, String> {
-        self.inner.shared.snapshots.keys().map_err(|error| chain(&error))
+        self.inner.shared.snapshots.keys().map_err(|error| error_chain(&error))
     }
 
     /// Has a snapshot under the data key `active` take the place of the older ones and of the log up to `last`, as soon as nobody needs that: what
@@ -119,7 +119,7 @@ impl Consensus {
         let kept = tokio::task::spawn_blocking(move || snapshots.keep_under(active)).await;
         let is_there = match kept {
             Ok(Ok(is_there)) => is_there,
-            Ok(Err(error)) => return tracing::warn!(reason = chain(&error), "older snapshots can't be deleted"),
+            Ok(Err(error)) => return tracing::warn!(reason = error_chain(&error), "older snapshots can't be deleted"),
             Err(error) => return tracing::warn!(%error, "older snapshots can't be deleted"),
         };
         if !(is_there && covered >= last)

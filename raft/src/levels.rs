@@ -10,9 +10,9 @@
 //! Deliberately not here: when a level is asked for, and the data folder (`zyflow-node`, `upgrade`).
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use zyflow_machine::Level;
@@ -56,7 +56,7 @@ impl Default for Levels {
 
 impl Levels {
     fn own(&self) -> MemberLevel {
-        *self.own.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.own.lock()
     }
 
     /// What this node, which leads, asks its members to promise.
@@ -84,12 +84,12 @@ impl Levels {
             promised: level(said.promised),
             is_held: said.is_held,
         });
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner).insert(member, (said, Instant::now()));
+        self.heard.lock().insert(member, (said, Instant::now()));
     }
 
     /// What a member said, if that was lately.
     fn heard(&self, member: NodeId) -> Option<MemberLevel> {
-        let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let heard = self.heard.lock();
         heard.get(&member).filter(|(_, at)| at.elapsed() <= HEARD_AGE_MAX).map(|(said, _)| *said)
     }
 }
@@ -103,7 +103,7 @@ impl Consensus {
 
     /// What this node says of itself from now on.
     pub fn say_levels(&self, own: MemberLevel) {
-        *self.inner.shared.peers.levels.own.lock().unwrap_or_else(PoisonError::into_inner) = own;
+        *self.inner.shared.peers.levels.own.lock() = own;
     }
 
     /// The level that the leader asks this node to promise; it may be lower than one that was promised before.

@@ -11,9 +11,10 @@
 //! that was never reached: it gets the log, and votes only then ([`EMPTY_VOTES_MAX`](crate::config::EMPTY_VOTES_MAX)).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use openraft::async_runtime::watch::WatchReceiver;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tonic::Status;
 use tracing::error;
@@ -43,7 +44,7 @@ impl Known {
 
 impl LogEnds {
     fn known(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// A member answered this leader that it has everything up to this entry.

@@ -7,12 +7,13 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, StreamExt};
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, watch};
@@ -108,7 +109,7 @@ impl TlsNet {
 
 impl Net for TlsNet {
     fn incoming(&self) -> BoxStream<'static, Inbound> {
-        let listener = self.listener.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let listener = self.listener.lock().take();
         let (tx, rx) = mpsc::channel(ACCEPTED_WAITING_MAX);
         if let Some(listener) = listener {
             tokio::spawn(accept_all(listener, self.acceptor.clone(), tx));
@@ -127,14 +128,14 @@ impl Net for TlsNet {
             if found.node_id != node {
                 return Err(NetError::WrongNode { address, expected: node, found: found.node_id });
             }
-            roles.lock().unwrap_or_else(PoisonError::into_inner).insert(node, found.role);
+            roles.lock().insert(node, found.role);
             let io: Box<dyn Io> = Box::new(stream);
             Ok(io)
         })
     }
 
     fn role(&self, node: NodeId) -> Option<Role> {
-        self.roles.lock().unwrap_or_else(PoisonError::into_inner).get(&node).copied()
+        self.roles.lock().get(&node).copied()
     }
 }
 

@@ -1,9 +1,9 @@
 //! For warnings whose cause comes back several times a second: each subject is logged once a minute.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// How often one subject is logged.
@@ -18,7 +18,7 @@ pub(crate) struct Seldom(Mutex<BTreeMap<String, Instant>>);
 impl Seldom {
     /// Whether a subject is to be logged now.
     pub(crate) fn is_due(&self, subject: &str, now: Instant) -> bool {
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.0.lock();
         if logged.get(subject).is_some_and(|last| now < *last + EVERY) {
             return false;
         }

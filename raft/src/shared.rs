@@ -1,11 +1,12 @@
 //! What the tasks of one node share, and the questions that all of them ask: who leads, is there a quorum, may we write.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use openraft::async_runtime::watch::WatchReceiver;
 use openraft::{Instant as _, Raft, ServerState};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::Instant;
 use zyflow_crypto::KeyRing;
@@ -133,7 +134,7 @@ impl Shared {
 
     /// The pace of the proposer's queue, for a moment.
     pub(crate) fn pace(&self) -> MutexGuard<'_, Pace> {
-        self.pace.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pace.lock()
     }
 
     /// Who answers.

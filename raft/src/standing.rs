@@ -1,6 +1,5 @@
 //! How a node stands, as others may ask: also one that is in no cluster yet.
 
-use std::sync::PoisonError;
 use std::sync::atomic::Ordering;
 
 use tokio::time::{Instant, timeout_at};
@@ -30,7 +29,7 @@ impl Shared {
     pub(crate) fn standing(&self) -> Standing {
         let is_forgetting =
             !self.tables.forgetting().0.is_empty() || self.renewing.forgotten.load(Ordering::Relaxed) > 0;
-        let waits_for = self.waits_for.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let waits_for = self.waits_for.lock().clone();
         Standing { applied: *self.tables.applied().borrow(), is_forgetting, waits_for, api: self.config.api.clone() }
     }
 }
@@ -44,7 +43,7 @@ impl Consensus {
 
     /// What this node waits for before it has forgotten everything, for people; empty = nothing.
     pub fn say_what_is_waited_for(&self, reason: String) {
-        *self.inner.shared.waits_for.lock().unwrap_or_else(PoisonError::into_inner) = reason;
+        *self.inner.shared.waits_for.lock() = reason;
     }
 
     /// Asks another node how it stands.

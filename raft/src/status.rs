@@ -8,10 +8,11 @@ use openraft::ServerState;
 use openraft::async_runtime::watch::WatchReceiver;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use zyflow_stdx::error_chain;
 use zyflow_storage::types::{NodeId, NodeInfo};
 
 use crate::config::millis;
-use crate::fatal::{chain, panicked};
+use crate::fatal::panicked;
 use crate::shared::{Route, Shared, stopped};
 
 /// How often the published status follows numbers that move all the time.
@@ -165,7 +166,7 @@ pub(crate) async fn publish(shared: Arc<Shared>, status: watch::Sender<Status>, 
         if !*stop.borrow() && shared.out_of_service.borrow().is_none() {
             match running {
                 Err(failure) => {
-                    crate::fatal::set(&shared.fatal, || format!("consensus stopped: {}", chain(&failure)));
+                    crate::fatal::set(&shared.fatal, || format!("consensus stopped: {}", error_chain(&failure)));
                 }
                 // It says why it ends, unless it panics.
                 Ok(()) if has_ended => crate::fatal::set(&shared.fatal, || panicked("consensus")),

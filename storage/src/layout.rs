@@ -23,9 +23,9 @@ mod identity;
 
 use fs_err as fs;
 use std::fs::Permissions;
-use std::io::Write;
 use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use zyflow_stdx::atomic_file::{replace_via, sync_folder};
 
 use rustix::fs::FlockOperation;
 use zyflow_crypto::Lineage;
@@ -475,19 +475,9 @@ fn holder(dir: &Path) -> String {
     pid.map_or_else(|| "another process".to_owned(), |pid| format!("process {pid}"))
 }
 
-/// Makes the names in a folder survive a power cut.
-pub(crate) fn sync_folder(dir: &Path) -> std::io::Result<()> {
-    fs::File::open(dir)?.sync_all()
-}
-
 /// Replaces `path` by `contents` so that a crash at any point leaves the old file or the new one.
 pub(crate) fn replace_file(path: &Path, contents: &[u8]) -> std::io::Result<()> {
-    let temporary = path.with_extension("tmp");
-    let mut file = fs::File::create(&temporary)?;
-    file.write_all(contents)?;
-    file.sync_all()?;
-    fs::rename(&temporary, path)?;
-    path.parent().map_or(Ok(()), sync_folder)
+    replace_via(&path.with_extension("tmp"), path, contents)
 }
 
 #[cfg(test)]

@@ -70,6 +70,7 @@ use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::outcome::Outcome;
 use zyflow_machine::record::{Kind, Retention};
 use zyflow_machine::{Digest, Level};
+use zyflow_stdx::error_chain;
 
 pub use config::{Synchronous, TablesConfig};
 pub use entry::{Change, Entry, EntryPayload, Position, Row};
@@ -87,7 +88,6 @@ pub use view::TablesView;
 pub(crate) use backups::BackupSource;
 pub(crate) use body::Body;
 pub(crate) use codec::Codec;
-pub(crate) use database::chain;
 pub(crate) use snapshots::{Installation, SnapshotSource, TravellingVersion};
 pub(crate) use state::{SavedSession, SavedState};
 pub use writer::yield_to_others;
@@ -128,7 +128,7 @@ impl Tables {
             Ok(shared) => Arc::new(shared),
             Err(error) if error.is_damage() => {
                 // Rows and machine contradict each other: the next look at the folder must not believe it either.
-                database::mark_damaged(&config.dir, &chain(&error));
+                database::mark_damaged(&config.dir, &error_chain(&error));
                 drop(database);
                 let database = database::open(&config, &key)?;
                 return Self::start(Arc::new(Shared::new(config, key, &database)?), database, durable);

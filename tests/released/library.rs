@@ -17,8 +17,8 @@ use std::time::{Duration, SystemTime};
 
 use zyflow_api::v1;
 use zyflow_client::{
-    Client, ClientError, Code, Exit, Profile, Session, agent, backup, certificates, cli, coordinator,
-    create, dev, export, import, invited, join, moment, profile, read, renewal, service, url, watch,
+    Client, ClientError, Code, Exit, Profile, Session, agent, backup, certificates, cli, coordinator, create, dev,
+    export, import, invited, join, moment, profile, read, renewal, service, url, watch,
 };
 use zyflow_machine as machine;
 use zyflow_machine::id::{ClusterTime, EventId, RecordId, RequestId, Revision, SessionId};

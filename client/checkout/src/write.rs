@@ -19,10 +19,11 @@
 
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use cap_fs_ext::MetadataExt as _;
 use cap_std::fs::{File, Metadata};
+use parking_lot::Mutex;
 use zyflow_machine::planted::{Bug, is_planted};
 
 use crate::beneath::{Folder, MadeFolder, Root};
@@ -130,14 +131,14 @@ impl Keep {
     /// # Errors
     /// It can't be made.
     pub fn make(&self) -> io::Result<bool> {
-        let before = self.folder.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let before = self.folder.lock().clone();
         let now = self.folder()?;
         Ok(before.is_none_or(|before| !Arc::ptr_eq(&before, &now)))
     }
 
     /// The folder; made where it isn't there.
     fn folder(&self) -> io::Result<Arc<Folder>> {
-        let mut known = self.folder.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.folder.lock();
         if let Some(folder) = known.as_ref().filter(|folder| folder.is_there()) {
             return Ok(Arc::clone(folder));
         }

@@ -4,10 +4,10 @@
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Semaphore, oneshot};
 use tokio::time::timeout;
 
@@ -54,7 +54,7 @@ pub async fn ask_disk<T: Send + 'static>(
 }
 
 fn hung() -> MutexGuard<'static, BTreeMap<PathBuf, JoinHandle<()>>> {
-    let mut hung = HUNG.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut hung = HUNG.lock();
     hung.retain(|_, thread| !thread.is_finished());
     hung
 }

@@ -12,7 +12,7 @@ pub mod list;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::runtime::Handle as Runtime;
@@ -149,7 +149,7 @@ pub struct Checkouts<H> {
     runtime: Runtime,
     running: Mutex<BTreeMap<PathBuf, Running>>,
     /// What was counted last.
-    census: std::sync::Mutex<Census>,
+    census: parking_lot::Mutex<Census>,
 }
 
 impl<H: Home> Checkouts<H> {
@@ -310,7 +310,7 @@ impl<H: Home> Checkouts<H> {
     /// How the checkouts and their files stand. It never waits: while somebody else has the list, it gives the last count.
     #[must_use]
     pub fn census(&self) -> Census {
-        let mut census = self.census.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut census = self.census.lock();
         if let Ok(running) = self.running.try_lock() {
             *census = Census::default();
             running.values().for_each(|running| census.count(&running.handle.status()));

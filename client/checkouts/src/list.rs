@@ -7,6 +7,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use zyflow_checkout::WritePolicy;
 use zyflow_spec::Convention;
+use zyflow_stdx::atomic_file;
 
 use crate::CheckoutsError;
 
@@ -124,9 +125,5 @@ impl List {
 
 fn write_whole(folder: &Path, path: &Path, contents: &(impl Serialize + ?Sized)) -> io::Result<()> {
     std::fs::create_dir_all(folder)?;
-    let mut file = tempfile::NamedTempFile::new_in(folder)?;
-    serde_json::to_writer_pretty(&mut file, contents)?;
-    file.as_file().sync_all()?;
-    file.persist(path)?;
-    std::fs::File::open(folder)?.sync_all()
+    atomic_file::replace(path, &serde_json::to_vec_pretty(contents)?)
 }

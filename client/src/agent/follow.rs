@@ -7,10 +7,10 @@
 //! ```
 //! A node says nothing while nothing happens in the project. Whoever waits for a revision that others made asks for it ([`Link::reach`]).
 
-use std::hash::{BuildHasher, RandomState};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Handle as Runtime;
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::{Instant, sleep, timeout};
@@ -22,6 +22,7 @@ use zyflow_api::v1::sync_client::SyncClient;
 use zyflow_api::v1::{ErrorCode, FollowRequest};
 use zyflow_api::{ConvertError, MESSAGE_BYTES_MAX};
 use zyflow_machine::id::Revision;
+use zyflow_stdx::Backoff;
 
 use super::Way;
 use super::breakers::Breakers;
@@ -88,7 +89,7 @@ impl Link {
     }
 
     pub(super) fn breakers(&self) -> MutexGuard<'_, Breakers> {
-        self.breakers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.breakers.lock()
     }
 
     /// Asks to be told as soon as everything up to this revision is here.
@@ -102,7 +103,7 @@ impl Link {
 
     /// Follows until `stop`.
     async fn run(self: Arc<Self>, mut clients: watch::Receiver<Way>, stop: CancellationToken) {
-        let (mut pause, mut node) = (PAUSE_FIRST, None);
+        let (mut pause, mut node) = (Backoff::new(PAUSE_FIRST, PAUSE_MAX), None);
         while !stop.is_cancelled() {
             let way = clients.borrow_and_update().clone();
             let client = match way {
@@ -128,12 +129,12 @@ impl Link {
             self.tell(client.address(asked), &ended);
             node = Some(asked + 1);
             if begun.elapsed() > GOOD_AFTER {
-                pause = PAUSE_FIRST;
+                pause = Backoff::new(PAUSE_FIRST, PAUSE_MAX);
             }
             tokio::select! {
                 () = stop.cancelled() => return,
-                () = sleep(part_of(pause)) => pause = (pause * 2).min(PAUSE_MAX),
-                () = call_again => pause = PAUSE_FIRST,
+                () = sleep(pause.next_delay().mul_f64(fastrand::f64())) => {}
+                () = call_again => pause = Backoff::new(PAUSE_FIRST, PAUSE_MAX),
             }
             self.breakers().end_pause();
         }
@@ -223,10 +224,4 @@ impl Following {
         runtime.spawn(Arc::clone(&link).run(clients, stop.clone()));
         Self { link, _stop: stop.drop_guard() }
     }
-}
-
-/// Some part of a pause, another one each time.
-fn part_of(pause: Duration) -> Duration {
-    let random = u32::try_from(RandomState::new().hash_one(0) >> 32).unwrap_or_default();
-    pause.mul_f64(f64::from(random) / f64::from(u32::MAX))
 }

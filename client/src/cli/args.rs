@@ -184,9 +184,7 @@ const SECONDS_MAX: u64 = 100 * 366 * 24 * 60 * 60;
 /// The same with its unit: `12h` or `90d`. A day has 24 hours.
 pub(super) fn length(text: &str) -> Result<Duration, String> {
     let wrong = || format!("invalid duration `{text}`: write for example 500ms, 10s, 1h30m or 90d");
-    let span: jiff::Span = text.parse().map_err(|_| wrong())?;
-    let length = span.to_duration(jiff::SpanRelativeTo::days_are_24_hours()).map_err(|_| wrong())?;
-    let length = Duration::try_from(length).map_err(|_| wrong())?;
+    let length = zyflow_stdx::time::parse_duration(text).ok_or_else(wrong)?;
     if length.as_millis() > 0 && length.as_secs() < SECONDS_MAX { Ok(length) } else { Err(wrong()) }
 }
 

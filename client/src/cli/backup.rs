@@ -20,6 +20,7 @@ use std::path::PathBuf;
 use tempfile::TempDir;
 use zyflow_crypto::backup::{ChainKeys, Checked, Header, object_name};
 use zyflow_machine::id::ClusterTime;
+use zyflow_stdx::error_chain;
 
 #[derive(Debug, Subcommand)]
 pub(super) enum BackupCommand {
@@ -80,7 +81,7 @@ impl From<BackupError> for Failure {
             | BackupError::Object { .. }
             | BackupError::Sent { .. } => Code::Backup,
         };
-        Self::new(code, chain(&error))
+        Self::new(code, error_chain(&error))
     }
 }
 
@@ -88,20 +89,6 @@ impl From<PlaceError> for Failure {
     fn from(error: PlaceError) -> Self {
         BackupError::from(error).into()
     }
-}
-
-/// An error with what caused it, where it doesn't say that itself.
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        let said = error.to_string();
-        if !text.contains(&said) {
-            text = format!("{text}: {said}");
-        }
-        cause = error.source();
-    }
-    text
 }
 
 pub(super) async fn run(context: &Context, command: BackupCommand) -> Result<Report, Failure> {

@@ -56,7 +56,7 @@ pub(super) fn between(before: &Fields, after: &Fields) -> Vec<FieldChange> {
 fn all(block: &Block) -> Fields {
     let claim = |task: &TaskFields| task.claim.value.as_ref().map(task_view::claim);
     let mut fields = block.task.as_deref().map(|task| runtime(task, claim(task))).unwrap_or_default();
-    let place = super::render::hex(&block.order.value.0);
+    let place = hex::encode(&block.order.value.0);
     fields.insert("place".to_owned(), place.into());
     fields.insert("mark".to_owned(), block.mark.value.clone().into());
     fields.insert("text".to_owned(), format!("{}{}", block.lead, block.text.value).trim_end().into());

@@ -10,10 +10,11 @@ use crate::moment::Moment;
 use crate::profile::{Profile, ProfileError};
 use crate::read::Read;
 use crate::session::Session;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::Value;
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use zyflow_crypto::holder_in;
@@ -75,7 +76,7 @@ impl Context {
     }
 
     pub(super) fn newest_text(&self) -> MutexGuard<'_, Option<Text>> {
-        self.text.lock().unwrap_or_else(PoisonError::into_inner)
+        self.text.lock()
     }
 
     pub(super) fn within(&self) -> Duration {
@@ -150,13 +151,13 @@ impl Context {
         let (opening, end) = (Arc::clone(&session), Instant::now() + self.within());
         // Whoever proposes in it says why it can't be opened.
         tokio::spawn(async move { drop(opening.open(end).await) });
-        *self.session.lock().unwrap_or_else(PoisonError::into_inner) = Some(session);
+        *self.session.lock() = Some(session);
         Ok(client)
     }
 
     /// Closes the session that was opened for nothing.
     pub(super) async fn tidy_up(&self) {
-        let unused = self.session.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let unused = self.session.lock().take();
         if let Some(session) = unused {
             session.end_unused().await;
         }
@@ -194,7 +195,7 @@ impl Context {
         body: Body,
         what: &str,
     ) -> Result<(Revision, Vec<RecordId>), Failure> {
-        let early = self.session.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let early = self.session.lock().take();
         let session = early.unwrap_or_else(|| Arc::new(Session::new(client.clone(), self.author(), 0)));
         let outcome = session.propose_last(body, self.within()).await?;
         match outcome {

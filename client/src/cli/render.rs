@@ -9,6 +9,7 @@ use super::args::Format;
 use super::report::Output;
 use serde_json::{Value, json};
 use std::fmt::Write;
+use unicode_width::UnicodeWidthStr;
 use zyflow_machine::id::Revision;
 
 /// Widest cell of a table but for the last column, in characters.
@@ -58,7 +59,7 @@ pub(super) fn table(header: &[String], items: Vec<Vec<String>>, revision: Option
     for row in &mut rows {
         row.iter_mut().take(last).for_each(|cell| *cell = cut(cell));
     }
-    let width = |column: usize| rows.iter().map(|row: &Vec<String>| row[column].chars().count()).max().unwrap_or(0);
+    let width = |column: usize| rows.iter().map(|row: &Vec<String>| row[column].width()).max().unwrap_or(0);
     let widths: Vec<usize> = (0..last).map(width).collect();
     let mut out: String = rows.iter().map(|row| line_of(row, &widths)).collect();
     if let Some(revision) = revision {
@@ -74,7 +75,7 @@ pub(super) fn line_of(cells: &[String], widths: &[usize]) -> String {
     for (at, cell) in cells.iter().enumerate() {
         line.push_str(cell);
         if let Some(width) = widths.get(at) {
-            line.extend(std::iter::repeat_n(' ', (width + 2).saturating_sub(cell.chars().count()).max(2)));
+            line.extend(std::iter::repeat_n(' ', (width + 2).saturating_sub(cell.width()).max(2)));
         }
     }
     format!("{}\n", line.trim_end())
@@ -86,7 +87,7 @@ fn fields(item: &Value, revision: Option<Revision>) -> String {
     let cells = members.iter().map(|(name, value)| [wording::label(name), wording::value(name, value)]);
     // Fields without a value are left out.
     let cells: Vec<[String; 2]> = cells.filter(|[_, cell]| !cell.trim().is_empty()).collect();
-    let width = cells.iter().map(|[name, _]| name.chars().count()).max().unwrap_or(0);
+    let width = cells.iter().map(|[name, _]| name.width()).max().unwrap_or(0);
     cells.iter().map(|cells| line_of(cells, &[width])).collect()
 }
 
@@ -116,15 +117,6 @@ pub(super) fn without_escapes(rendered: Vec<u8>) -> Vec<u8> {
         }
         Ok(_) | Err(_) => rendered,
     }
-}
-
-/// Bytes as two digits each.
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::with_capacity(2 * bytes.len()), |mut text, byte| {
-        // Writing to a string can't fail.
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
 }
 
 fn cut(text: &str) -> String {
@@ -286,5 +278,12 @@ mod tests {
         let output = Output::List { columns: &["a", "b"], items, revision: None };
         let text = String::from_utf8(render(&output, Format::Table)).unwrap();
         assert!(text.contains(&format!("{}…  {long}", "x".repeat(59))), "{text}");
+    }
+
+    #[test]
+    fn wide_characters_take_two_columns() {
+        let rows = ["로그인", "🚀", "abc"].map(|cell| vec![cell.to_owned(), "x".to_owned()]);
+        let rendered = table(&["a".to_owned(), "b".to_owned()], rows.into(), None);
+        assert_eq!(rendered, "A       B\n로그인  x\n🚀      x\nabc     x\n");
     }
 }

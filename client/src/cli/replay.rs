@@ -156,7 +156,7 @@ async fn oldest(context: &Context, client: &crate::Client) -> Result<Option<Mome
 }
 
 fn shown(result: &ReplayResult) -> Value {
-    let hex = |bytes: &Option<Vec<u8>>| bytes.as_ref().map(|bytes| super::render::hex(bytes));
+    let hex = |bytes: &Option<Vec<u8>>| bytes.as_ref().map(hex::encode);
     let differing = result.differences.iter().map(|difference| {
         json!({
             "record": RecordId::from_u64(difference.record).to_string(),

@@ -16,10 +16,9 @@ use crate::code::Code;
 use crate::coordinator::spec_block;
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use std::fs::File;
-use std::io::Write;
 use std::path::{Path, PathBuf};
 use zyflow_spec::{CheckReport, Convention, DecodeError, Dialect, Encoding, FILE_BYTES_MAX, Problem};
+use zyflow_stdx::atomic_file::Staged;
 
 /// How deep folders are entered: deeper than any real project, and a bound for links that lead in circles.
 const FOLDER_DEPTH_MAX: usize = 64;
@@ -236,21 +235,7 @@ fn replace(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let written = || {
         // Through a link to what it points at: the link stays.
         let target = std::fs::canonicalize(path)?;
-        let mode = std::fs::metadata(&target)?.permissions();
-        let mut name = target.file_name().unwrap_or_default().to_owned();
-        name.push(format!(".merged-{}", std::process::id()));
-        let temporary = target.with_file_name(name);
-        let moved = File::create_new(&temporary).and_then(|mut file| {
-            file.write_all(bytes)?;
-            file.set_permissions(mode)?;
-            file.sync_all()?;
-            std::fs::rename(&temporary, &target)
-        });
-        if moved.is_err() {
-            // The error that matters is the one above; the name says what a left-over is.
-            let _ = std::fs::remove_file(&temporary);
-        }
-        moved
+        Staged::new(&target, bytes)?.keep_permissions()?.replace()
     };
     written().map_err(|error| file_failure("write", path, &error))
 }

@@ -155,7 +155,7 @@ fn value(value: v1::SqlValue) -> Value {
         Some(sql_value::Value::Integer(number)) => number.into(),
         Some(sql_value::Value::Real(number)) => number.into(),
         Some(sql_value::Value::Text(text)) => text.into(),
-        Some(sql_value::Value::Blob(bytes)) => render::hex(&bytes).into(),
+        Some(sql_value::Value::Blob(bytes)) => hex::encode(&bytes).into(),
     }
 }
 

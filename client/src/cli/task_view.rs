@@ -157,8 +157,7 @@ pub(super) fn history(versions: &[Version]) -> Vec<Value> {
 
 /// Cluster time as RFC 3339; the bare number where it is no time that a calendar has.
 pub(super) fn time(time: ClusterTime) -> String {
-    let timestamp = i64::try_from(time.0).ok().and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok());
-    timestamp.map_or_else(|| format!("{} ms", time.0), |timestamp| timestamp.to_string())
+    zyflow_stdx::time::rfc3339(time.0)
 }
 
 /// What an event says.
@@ -275,11 +274,5 @@ mod tests {
             let written = arg.to_possible_value().unwrap().get_name().to_owned();
             assert_eq!(Status::from(*arg).to_string(), written);
         }
-    }
-
-    #[test]
-    fn times_are_rfc_3339_where_a_calendar_has_them() {
-        assert_eq!(time(ClusterTime(1_700_000_000_123)), "2023-11-14T22:13:20.123Z");
-        assert_eq!(time(ClusterTime(u64::MAX)), "18446744073709551615 ms");
     }
 }

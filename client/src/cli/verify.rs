@@ -11,7 +11,6 @@ mod row;
 use super::cluster::everyone;
 use super::context::Context;
 use super::quorum::Statuses;
-use super::render::hex;
 use super::report::{Failure, Output, Report};
 use crate::client::Client;
 use crate::code::Code;
@@ -151,7 +150,7 @@ fn report(
                 }
                 items.push(json!({
                     "node": answer.node_id, "endpoint": endpoint, "revision": answer.revision,
-                    "digest": digest(&hex(&answer.digest)), "same": row.is_none(), "stored_same": stored, "first_row": row, "error": null,
+                    "digest": digest(&hex::encode(&answer.digest)), "same": row.is_none(), "stored_same": stored, "first_row": row, "error": null,
                 }));
             }
             Err(error) => {

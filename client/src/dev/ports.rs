@@ -4,11 +4,12 @@
 //! the UDP port with the block's first number. No other process can bind that as well, it needs no file, and it ends with the process.
 
 use super::DevError;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::io::ErrorKind;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
-use std::sync::{LazyLock, Mutex, PoisonError};
+use std::sync::LazyLock;
 
 /// First port that is looked at. Ports are taken from below those that the system hands out to outgoing connections
 /// (32768 up), so that a node that is down for a while finds its own port free again.
@@ -37,7 +38,7 @@ struct Search {
 /// # Errors
 /// Where there are fewer.
 pub fn free_ports(count: usize) -> Result<Vec<u16>, DevError> {
-    SEARCH.lock().unwrap_or_else(PoisonError::into_inner).take(count)
+    SEARCH.lock().take(count)
 }
 
 impl Search {

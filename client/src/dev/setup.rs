@@ -18,6 +18,7 @@ use zyflow_api::v1;
 use zyflow_api::v1::admin_client::AdminClient;
 use zyflow_machine::command::Body;
 use zyflow_machine::outcome::{Outcome, Reject};
+use zyflow_stdx::atomic_file;
 
 /// The cluster's name.
 const CLUSTER: &str = "dev";
@@ -191,9 +192,9 @@ fn node_config(layout: &DevLayout, id: u64) -> Result<NodeConfig, DevError> {
 }
 
 fn write_toml(path: &Path, value: &impl Serialize) -> Result<(), DevError> {
-    let damaged = |error: toml::ser::Error| DevError::Damaged { path: path.to_owned(), problem: error.to_string() };
-    let text = toml::to_string(value).map_err(damaged)?;
-    fs::write(path, text).map_err(|source| DevError::File { what: "write", path: path.to_owned(), source })
+    let text = toml::to_string(value).map_err(std::io::Error::other);
+    text.and_then(|text| atomic_file::replace_via(&path.with_extension("toml.new"), path, text.as_bytes()))
+        .map_err(|source| DevError::File { what: "write", path: path.to_owned(), source })
 }
 
 /// Makes one cluster of the nodes, unless they are one already.
@@ -245,10 +246,7 @@ pub(super) async fn fill(cluster: &DevCluster) -> Result<(), DevError> {
 pub(super) fn add_checkouts(layout: &mut DevLayout, checkouts: u64) -> Result<(), DevError> {
     if layout.choices.checkouts < checkouts {
         layout.choices.checkouts = checkouts;
-        // Beside it and then over it: a folder whose choices are damaged can't be started again.
-        let (new, file) = (layout.dir.join(format!("{CHOICES_FILE}.new")), layout.dir.join(CHOICES_FILE));
-        write_toml(&new, &layout.choices)?;
-        fs::rename(&new, &file).map_err(|source| DevError::File { what: "replace", path: file, source })?;
+        write_toml(&layout.dir.join(CHOICES_FILE), &layout.choices)?;
     }
     for number in layout.checkout_numbers() {
         let checkout = layout.checkout(number);

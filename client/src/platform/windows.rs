@@ -73,7 +73,7 @@ pub(super) fn be_private(_builder: &mut DirBuilder) {}
 /// The pipe that belongs to a place.
 fn pipe(place: &Path) -> OsString {
     let digest = Sha256::digest(place.to_string_lossy().as_bytes());
-    let name: String = digest.iter().take(16).map(|byte| format!("{byte:02x}")).collect();
+    let name = hex::encode(&digest[..16]);
     format!(r"\\.\pipe\zyflow-{name}").into()
 }
 

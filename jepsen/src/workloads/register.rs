@@ -10,10 +10,11 @@
 //! No number is written twice. A key is used some 200 times, and then makes room for the next, so that each has a short history.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use futures::FutureExt as _;
+use parking_lot::{Mutex, MutexGuard};
 use rand::RngExt;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
@@ -149,7 +150,7 @@ impl Register {
     }
 
     fn seen(&self) -> MutexGuard<'_, BTreeMap<usize, (Revision, u64)>> {
-        self.seen.lock().unwrap_or_else(PoisonError::into_inner)
+        self.seen.lock()
     }
 
     fn next(&self) -> u64 {

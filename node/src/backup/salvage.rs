@@ -9,11 +9,11 @@ use futures::future::join_all;
 use serde_json::json;
 use tokio::net::TcpStream;
 use tokio::time::timeout;
+use zyflow_stdx::error_chain;
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::backup::{Holdings, Sealing, Survivor, SurvivorPlan};
 
 use super::{lineage_of, told, working_folder};
-use crate::checkouts::error_chain;
-use crate::cluster::wall_clock_ms;
 use crate::config::Config;
 use crate::keys;
 use crate::services::moment::shown;

@@ -9,8 +9,6 @@
 //! the cluster's own, so what stands in a Redis that others read tells neither what was asked nor whether two clusters asked the same.
 //! Whatever an answer will depend on must come in here first; that is why callers hand over an [`Asked`] and not bytes.
 
-use std::fmt::Write as _;
-
 use zyflow_api::v1::query_request::Query;
 use zyflow_crypto::{DataKey, Lineage, Purpose};
 use zyflow_machine::id::{ClusterTime, Revision};
@@ -112,12 +110,7 @@ impl Key {
 
     /// As it stands in Redis.
     pub(super) fn name(&self) -> String {
-        let mut name = String::with_capacity(7 + 2 * self.0.len());
-        name.push_str("zyflow:");
-        for byte in self.0 {
-            write!(name, "{byte:02x}").expect("invariant: writing to a string doesn't fail");
-        }
-        name
+        format!("zyflow:{}", hex::encode(self.0))
     }
 }
 

@@ -12,11 +12,12 @@
 //! another key or made by another cluster doesn't open, and counts as a miss. They go away by themselves after a time. All of it runs
 //! on the threads that may wait, never on the one that keeps the cluster together.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
+use parking_lot::Mutex;
 use redis::aio::MultiplexedConnection;
 use redis::{AsyncConnectionConfig, Client, RedisError};
 use tokio::runtime::Handle;
@@ -167,7 +168,7 @@ impl Link {
         if !self.breaker.lets_through() {
             return None;
         }
-        let connected = locked(&self.connected).clone();
+        let connected = self.connected.lock().clone();
         if connected.is_none() && !self.is_connecting.swap(true, Ordering::AcqRel) {
             let link = Arc::clone(self);
             runtime.spawn(async move {
@@ -195,7 +196,7 @@ impl Link {
         let mut asking = connections.asking.clone();
         match timeout(self.within.ask, redis::cmd("PING").query_async::<()>(&mut asking)).await {
             Ok(Ok(())) => {
-                *locked(&self.connected) = Some(connections);
+                *self.connected.lock() = Some(connections);
                 self.breaker.close();
                 info!("the shared cache is used");
             }
@@ -272,21 +273,16 @@ impl Link {
     /// Counts a failure; the one that opens the breaker ends the connections, on which late answers may still stand.
     fn failed(&self, reason: &str) {
         if self.breaker.failed(reason) {
-            locked(&self.connected).take();
+            self.connected.lock().take();
         }
     }
 
     fn warn_of_damage(&self, reason: &str) {
-        let mut warned = locked(&self.warned);
+        let mut warned = self.warned.lock();
         let now = Instant::now();
         if warned.is_none_or(|warned| now.duration_since(warned) >= WARNED_EVERY) {
             *warned = Some(now);
             warn!(reason, "the shared cache holds a value that this cluster didn't make, or that was altered");
         }
     }
-}
-
-/// Every step under these locks leaves what they guard whole.
-fn locked<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -4,19 +4,17 @@
 
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Empty, Limited};
-use hyper::{Request, StatusCode};
-use hyper_util::client::legacy::Client;
-use hyper_util::client::legacy::connect::{Connect, HttpConnector};
-use hyper_util::rt::TokioExecutor;
+use reqwest::StatusCode;
 use serde_json::Value;
-use tokio::time::{sleep, timeout};
+use tokio::time::sleep;
 use tracing::warn;
 use zeroize::{Zeroize, Zeroizing};
 use zyflow_crypto::tls::https_config;
 use zyflow_crypto::{PrivateFileError, TlsError, read_private_file};
+use zyflow_stdx::Backoff;
 
 use crate::config::Vault;
+use crate::http_client;
 
 /// How long one answer may take.
 const ANSWER_WITHIN: Duration = Duration::from_secs(5);
@@ -82,13 +80,12 @@ pub enum VaultError {
 /// # Errors
 /// It refuses, or what it gives is no text.
 pub(super) async fn wait_for_text(vault: &Vault) -> Result<Zeroizing<String>, VaultError> {
-    let mut pause = PAUSE;
+    let mut pause = Backoff::new(PAUSE, PAUSE_MAX);
     loop {
         match text(vault).await {
             Err(VaultError::Away { address, reason }) => {
                 warn!(address, reason, "the node waits for its data key");
-                sleep(pause).await;
-                pause = (pause * 2).min(PAUSE_MAX);
+                sleep(pause.next_delay()).await;
             }
             other => return other,
         }
@@ -105,37 +102,18 @@ pub(super) async fn text(vault: &Vault) -> Result<Zeroizing<String>, VaultError>
     if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
         return Err(VaultError::NoToken(vault.token_file.display().to_string()));
     }
-    if vault.address.starts_with("http:") {
-        return ask(vault, HttpConnector::new(), token).await;
+    let mut builder = http_client::builder(&vault.address, ANSWER_WITHIN);
+    if let Some(ca) = vault.ca.as_ref().filter(|_| !vault.address.starts_with("http:")) {
+        builder = builder.tls_backend_preconfigured(https_config(ca).map_err(VaultError::Tls)?);
     }
-    let connector = hyper_rustls::HttpsConnectorBuilder::new();
-    let connector = match &vault.ca {
-        Some(ca) => connector.with_tls_config(https_config(ca).map_err(VaultError::Tls)?),
-        None => connector.with_native_roots().map_err(VaultError::Roots)?,
-    };
-    ask(vault, connector.https_only().enable_http1().build(), token).await
-}
-
-async fn ask<C>(vault: &Vault, connector: C, token: &str) -> Result<Zeroizing<String>, VaultError>
-where
-    C: Connect + Clone + Send + Sync + 'static,
-{
+    let client = builder.build().map_err(|error| VaultError::Roots(std::io::Error::other(error)))?;
     let away = |reason: String| VaultError::Away { address: vault.address.clone(), reason };
     let address = format!("{}/v1/{}", vault.address.trim_end_matches('/'), vault.path.trim_matches('/'));
-    let mut request = Request::get(address).header("x-vault-token", token).header("x-vault-request", "true");
+    let mut request = client.get(address).header("x-vault-token", token).header("x-vault-request", "true");
     if !vault.namespace.is_empty() {
         request = request.header("x-vault-namespace", &vault.namespace);
     }
-    let request = request.body(Empty::<bytes::Bytes>::new()).map_err(|error| away(error.to_string()))?;
-    let client = Client::builder(TokioExecutor::new()).build(connector);
-    let answered = async {
-        let response = client.request(request).await.map_err(|error| away(crate::checkouts::error_chain(&error)))?;
-        let status = response.status();
-        let body = Limited::new(response.into_body(), ANSWER_BYTES_MAX).collect().await;
-        Ok::<_, VaultError>((status, body.map_err(|error| away(error.to_string()))?.to_bytes()))
-    };
-    let late = |_| away(format!("no answer within {} s", ANSWER_WITHIN.as_secs()));
-    let (status, body) = timeout(ANSWER_WITHIN, answered).await.map_err(late)??;
+    let (status, body) = http_client::send(request, ANSWER_BYTES_MAX).await.map_err(away)?;
     let refused =
         |advice| VaultError::Refused { address: vault.address.clone(), path: vault.path.clone(), status, advice };
     match status {

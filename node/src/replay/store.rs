@@ -3,6 +3,7 @@
 
 use std::io;
 use std::path::{Path, PathBuf};
+use zyflow_stdx::atomic_file;
 
 use super::Verdict;
 
@@ -55,15 +56,7 @@ impl Store {
             text.push_str(&line);
             text.push('\n');
         }
-        let folder = self.path.parent().unwrap_or(Path::new("."));
-        let write = || -> io::Result<()> {
-            let mut file = tempfile::NamedTempFile::new_in(folder)?;
-            io::Write::write_all(&mut file, text.as_bytes())?;
-            file.as_file().sync_all()?;
-            file.persist(&self.path).map_err(|error| error.error)?;
-            Ok(())
-        };
-        write().map_err(|error| self.failed("written", error))
+        atomic_file::replace(&self.path, text.as_bytes()).map_err(|error| self.failed("written", error))
     }
 
     fn failed(&self, doing: &'static str, source: io::Error) -> StoreError {

@@ -21,10 +21,10 @@ use zyflow_machine::record::{Kind, Principal, Record, RightsChange, Role};
 use zyflow_machine::signature::signed;
 use zyflow_machine::view::View;
 use zyflow_raft::Consistency;
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::TablesView;
 
 use super::{Asker, Looked, Rights, Scope, allowed, denied};
-use crate::cluster::wall_clock_ms;
 use crate::services::{propose_error, read_error, tables_error};
 
 /// Since when there are rights to hold a command to.

@@ -13,9 +13,9 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::sleep;
 use tracing::{debug, warn};
 use zyflow_crypto::{Acceptor, Called, Holder, Unfinished};
+use zyflow_stdx::error_chain;
 
 use super::Rights;
-use crate::checkouts::error_chain;
 use crate::stream::{ApiStream, Caller, Over, next_connection};
 
 /// Connections without a certificate at once: of programs that have tokens.

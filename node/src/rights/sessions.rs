@@ -15,10 +15,10 @@ use zyflow_api::v1::ErrorCode;
 use zyflow_crypto::{AccessToken, Role as Certificate, TokenKind};
 use zyflow_machine::id::{ClusterTime, RecordId};
 use zyflow_machine::record::{Principal, RightsChange, Role, Token};
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_web::SESSION_LIFE;
 
 use super::{Asker, Rights, allowed, denied};
-use crate::cluster::wall_clock_ms;
 use crate::services::tables_error;
 
 /// How long a link works: enough to carry it to a browser.

@@ -8,9 +8,9 @@ use futures::Stream;
 use tonic::Status;
 use zyflow_api::ApiError;
 use zyflow_api::v1::ErrorCode;
+use zyflow_stdx::time::wall_clock_ms;
 
 use super::{Asker, Looked, Rights};
-use crate::cluster::wall_clock_ms;
 
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 

@@ -22,11 +22,11 @@ use zyflow_api::v1::{ErrorCode, ReadBackupRequest, ReadBackupResponse};
 use zyflow_crypto::{KeyRing, Lineage};
 use zyflow_machine::id::Revision;
 use zyflow_raft::{Consensus, Consistency, ReadError};
+use zyflow_stdx::error_chain;
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::backup::{After, BackupError, BegunBackup, OBJECT_BYTES, Sealing};
 use zyflow_storage::tables::{Tables, TablesError};
 
-use crate::checkouts::error_chain;
-use crate::cluster::wall_clock_ms;
 use crate::config::Config;
 use crate::rights::{Rights, asker};
 use crate::services::{read_error, tables_error};

@@ -23,8 +23,8 @@ use zyflow_crypto::join::AuthorityError;
 use zyflow_crypto::tls::HANDSHAKE_DEADLINE;
 use zyflow_crypto::{Acceptor, Holder, Lineage, key_text};
 use zyflow_raft::{Consensus, Consistency};
+use zyflow_stdx::error_chain;
 
-use crate::checkouts::error_chain;
 use crate::config::Config;
 use crate::joining::{Joining, JoiningError};
 use crate::keys::Keys;

@@ -6,8 +6,8 @@ use zyflow_api::ApiError;
 use zyflow_api::v1::data_keys_response::{Key, Node};
 use zyflow_api::v1::{DataKeysResponse, ErrorCode};
 use zyflow_crypto::parse_key_text;
+use zyflow_stdx::error_chain;
 
-use crate::checkouts::error_chain;
 use crate::keys::{Keys, NodeKeys, RotateError};
 
 /// The keys of all members.

@@ -8,9 +8,9 @@ use zyflow_api::v1::{self, ErrorCode, moment};
 use zyflow_machine::id::{ClusterTime, RecordId, Revision};
 use zyflow_machine::record::{Kind, Record};
 use zyflow_machine::view::View;
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::{Tables, TablesView};
 
-use crate::cluster::wall_clock_ms;
 use crate::services::tables_error;
 
 /// Names that are suggested for one that isn't there.
@@ -94,8 +94,7 @@ fn alike<'n>(name: &str, names: impl Iterator<Item = &'n str>) -> Vec<String> {
 
 /// A time as RFC 3339; the bare number where it is no time that a calendar has.
 pub(crate) fn shown(time: ClusterTime) -> String {
-    let timestamp = i64::try_from(time.0).ok().and_then(|millis| jiff::Timestamp::from_millisecond(millis).ok());
-    timestamp.map_or_else(|| format!("{} ms", time.0), |timestamp| timestamp.to_string())
+    zyflow_stdx::time::rfc3339(time.0)
 }
 
 #[cfg(test)]

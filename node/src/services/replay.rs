@@ -14,9 +14,9 @@ use zyflow_api::v1::replay_server::Replay;
 use zyflow_api::v1::{self, ErrorCode, ReplayMode, ReplayStrategy};
 use zyflow_machine::id::Revision;
 use zyflow_raft::{Consensus, Consistency};
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::Tables;
 
-use crate::cluster::wall_clock_ms;
 use crate::replay::store::Store;
 use crate::replay::{self, Mode, Plan, Strategy, Verdict};
 use crate::rights::{Rights, asker};

@@ -12,11 +12,11 @@ use tokio::time::{Instant, timeout};
 use zyflow_api::convert::part;
 use zyflow_api::v1::{self, ErrorCode, sql_value};
 use zyflow_api::{ApiError, MESSAGE_BYTES_MAX};
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::{SqlError, SqlLimits, SqlRows, SqlValue};
 
 use super::query::QueryService;
 use super::tables_error;
-use crate::cluster::wall_clock_ms;
 use crate::rights::Asker;
 
 /// Scripts at once: each takes a thread, and the memory of the tables that it reads.

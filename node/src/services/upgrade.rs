@@ -5,8 +5,8 @@ use zyflow_api::ApiError;
 use zyflow_api::v1::upgrade_request::Action;
 use zyflow_api::v1::{self, ErrorCode};
 use zyflow_raft::{Consensus, Role};
+use zyflow_stdx::error_chain;
 
-use crate::checkouts::error_chain;
 use crate::services::members::Members;
 use crate::upgrade::{Progress, Upgrade};
 

@@ -21,7 +21,7 @@ async fn call(turns: &Turns, caller: usize, order: &Order) -> InTurns<Body> {
         let read = request.into_body().into_data_stream().for_each(move |_| {
             // This is the work: it keeps the thread for a slice.
             std::thread::sleep(SLICE);
-            order.lock().unwrap().push(Some(caller));
+            order.lock().push(Some(caller));
             std::future::ready(())
         });
         let answers = stream::once(read).map(|()| Ok::<_, Status>(Frame::data(Bytes::from("done"))));
@@ -43,13 +43,13 @@ async fn order_of(callers: usize) -> Vec<Option<usize>> {
     let noted = Arc::clone(&order);
     let other = tokio::spawn(async move {
         loop {
-            noted.lock().unwrap().push(None);
+            noted.lock().push(None);
             tokio::task::yield_now().await;
         }
     });
     futures::future::try_join_all(answers.into_iter().map(read)).await.unwrap();
     other.abort();
-    order.lock().unwrap().clone()
+    order.lock().clone()
 }
 
 #[tokio::test]
@@ -76,12 +76,12 @@ async fn a_call_that_is_never_polled_again_or_is_dropped_holds_up_nobody() {
     let mut stuck = call(&turns, 0, &order).await;
     let mut dropped = call(&turns, 1, &order).await;
     let served = call(&turns, 2, &order).await;
-    locked(&turns.state).used = SLICE;
+    turns.state.lock().used = SLICE;
     assert!(stuck.frame().now_or_never().is_none() && dropped.frame().now_or_never().is_none());
-    assert_eq!(locked(&turns.state).waiting, 2);
+    assert_eq!(turns.state.lock().waiting, 2);
     drop(dropped);
     tokio::time::timeout(Duration::from_secs(30), read(served)).await.unwrap().unwrap();
-    assert_eq!(*order.lock().unwrap(), [Some(2); REQUESTS]);
+    assert_eq!(*order.lock(), [Some(2); REQUESTS]);
     // Its turn has kept.
     read(stuck).await.unwrap();
 }

@@ -8,10 +8,10 @@ use tracing::warn;
 use zyflow_machine::id::{ClusterTime, RecordId, Revision};
 use zyflow_machine::record::{Claim, Record};
 use zyflow_machine::view::View;
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::{Interest, News, Row, Subscription, Tables, TablesError};
 
 use super::notice::{Notice, What};
-use crate::cluster::wall_clock_ms;
 use crate::config::NotifyEvent;
 
 /// How often claims are held against the clock.

@@ -10,11 +10,11 @@ use std::time::Duration;
 use openraft::RaftSnapshotBuilder;
 use tokio::time::Instant;
 use tracing::{error, info, warn};
+use zyflow_stdx::error_chain;
 use zyflow_storage::snapshot::{self, SnapshotError};
 use zyflow_storage::types::{SnapshotMeta, TypeConfig};
 
 use super::{Applier, ApplyError, Snapshot, SnapshotFile, log_id_of, stored_membership};
-use crate::fatal::chain;
 use crate::metrics::Counters;
 
 /// A snapshot up to this length is built whenever openraft asks: it takes a tenth of a second.
@@ -92,7 +92,7 @@ impl Applier {
         match self.snapshots.set_aside_if_bad(&file.path, &self.ring, &self.lineage) {
             Ok(true) => error!(%path, "a snapshot is bad and was set aside: the next start goes without it"),
             Ok(false) => {}
-            Err(error) => error!(%path, reason = chain(&error), "a snapshot can't be looked at or set aside"),
+            Err(error) => error!(%path, reason = error_chain(&error), "a snapshot can't be looked at or set aside"),
         }
     }
 }
@@ -150,7 +150,7 @@ impl RaftSnapshotBuilder<TypeConfig> for SnapshotBuilder {
 fn unless_out_of_room(built: Result<Snapshot, ApplyError>, is_needed: bool) -> Result<Option<Snapshot>, ApplyError> {
     match built {
         Err(ApplyError::Snapshot { source, .. }) if !is_needed && source.is_out_of_room() => {
-            warn!(reason = chain(&source), "no snapshot is built: the disk is full");
+            warn!(reason = error_chain(&source), "no snapshot is built: the disk is full");
             Ok(None)
         }
         other => other.map(Some),

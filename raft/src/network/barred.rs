@@ -3,8 +3,8 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 
+use parking_lot::Mutex;
 use zyflow_machine::id::Revision;
 use zyflow_storage::tables::Tables;
 use zyflow_storage::types::NodeId;
@@ -29,7 +29,7 @@ impl Barred {
     pub(crate) fn has(&self, node: NodeId) -> bool {
         let Some(tables) = &self.tables else { return false };
         let now = *tables.rights().borrow();
-        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut kept = self.kept.lock();
         if kept.0 != now {
             *kept = (now, BTreeMap::new());
         }

@@ -24,6 +24,7 @@ use tokio::time::{Instant, timeout};
 use tonic::transport::Channel;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::debug;
+use zyflow_stdx::error_chain;
 use zyflow_storage::types::{NodeId, NodeInfo, TypeConfig, Vote};
 
 use super::distance::ANSWER_MAX;
@@ -237,23 +238,11 @@ fn messages(peers: &Peers, ends: Ends, request: &AppendEntriesRequest<TypeConfig
 
 /// openraft pauses before it tries again.
 fn unreachable(target: NodeId, status: &Status) -> RPCError<TypeConfig> {
-    RPCError::Unreachable(Unreachable::from_string(format!("node {target}: {status}{}", causes(status))))
+    RPCError::Unreachable(Unreachable::from_string(format!("node {target}: {}", error_chain(status))))
 }
 
 fn malformed(target: NodeId, error: &WireError) -> RPCError<TypeConfig> {
     RPCError::Unreachable(Unreachable::from_string(format!("node {target} answered {error}")))
-}
-
-/// The whole chain: the reason for a refused handshake is at its end.
-fn causes(error: &dyn std::error::Error) -> String {
-    let mut text = String::new();
-    let mut next = error.source();
-    while let Some(cause) = next {
-        text.push_str(": ");
-        text.push_str(&cause.to_string());
-        next = cause.source();
-    }
-    text
 }
 
 impl RaftNetworkV2<TypeConfig> for Link {
@@ -383,7 +372,7 @@ impl RaftNetworkV2<TypeConfig> for Link {
                 Ok(SnapshotResponse::new(answered))
             }
             Ok(Err(error)) => {
-                Err(Unreachable::from_string(format!("snapshot to node {}: {error}{}", self.target, causes(&error)))
+                Err(Unreachable::from_string(format!("snapshot to node {}: {}", self.target, error_chain(&error)))
                     .into())
             }
             Err(_elapsed) => {

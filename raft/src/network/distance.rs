@@ -4,9 +4,9 @@
 //! node there as it can be, and patient across the earth.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use zyflow_storage::types::NodeId;
 
@@ -41,7 +41,7 @@ impl Distances {
 
     /// Notes how long an answer took that came `now`.
     pub(crate) fn hear(&self, node: NodeId, took: Duration, now: Instant) {
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         let answers = known.entry(node).or_default();
         answers.last.push_back(took);
         if answers.last.len() > ANSWERS {
@@ -57,7 +57,7 @@ impl Distances {
 
     /// How long a node takes to answer.
     pub(crate) fn to(&self, node: NodeId) -> Duration {
-        let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.lock();
         let quickest = known.get(&node).and_then(|answers| answers.last.iter().min().copied());
         quickest.unwrap_or_default().min(DISTANCE_MAX).max(self.least)
     }
@@ -71,7 +71,7 @@ impl Distances {
     pub(crate) fn farthest_confirmed(&self, nodes: &BTreeSet<NodeId>) -> Duration {
         let confirmed = |node: &NodeId| {
             let lately = self.to(*node);
-            let known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+            let known = self.known.lock();
             known.get(node).map_or(Duration::ZERO, |answers| answers.lasting.min(lately)).max(self.least)
         };
         nodes.iter().map(confirmed).max().unwrap_or_default()

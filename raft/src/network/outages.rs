@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::{info, warn};
 use zyflow_storage::types::NodeId;
@@ -46,7 +46,7 @@ impl Outages {
 
     /// For how long it has been silent, if that is to be told now.
     fn silent(&self, node: NodeId, now: Instant) -> Option<Duration> {
-        let mut outages = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut outages = self.0.lock();
         let outage = outages.entry(node).or_default();
         let silent = now - *outage.since.get_or_insert(now);
         if silent < SILENCE_MIN || outage.told.is_some_and(|told| now < told + EVERY) {
@@ -58,7 +58,7 @@ impl Outages {
 
     /// For how long it was silent, if that was told.
     fn back(&self, node: NodeId, now: Instant) -> Option<Duration> {
-        let mut outages = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut outages = self.0.lock();
         let outage = outages.get_mut(&node)?;
         let since = outage.since.take()?;
         std::mem::take(&mut outage.is_told).then(|| now - since)

@@ -4,10 +4,11 @@
 //! forwarder wait. HTTP/2 keep-alive finds out within seconds when a peer is gone without a word.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hyper_util::rt::TokioIo;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 use tonic::Status;
@@ -143,14 +144,14 @@ impl Peers {
 
     /// Notes where the members are now.
     pub(crate) fn learn_addresses(&self, addresses: BTreeMap<NodeId, String>) {
-        *self.addresses.lock().unwrap_or_else(PoisonError::into_inner) = addresses;
+        *self.addresses.lock() = addresses;
     }
 
     /// A client of that node, at its newest address, else at this one; cheap. An address that changed makes a new connection.
     pub(crate) fn client(&self, node: NodeId, address: &str, lane: Lane) -> PeerClient<Channel> {
-        let newest = self.addresses.lock().unwrap_or_else(PoisonError::into_inner).get(&node).cloned();
+        let newest = self.addresses.lock().get(&node).cloned();
         let address = newest.as_deref().unwrap_or(address);
-        let mut channels = self.channels.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut channels = self.channels.lock();
         let known = channels.get(&(node, lane)).filter(|(at, _)| at == address).map(|(_, channel)| channel.clone());
         let channel = known.unwrap_or_else(|| {
             let channel = connect_lazily(Arc::clone(&self.net), node, address.to_owned());
@@ -164,36 +165,36 @@ impl Peers {
 
     /// Notes that a node said something.
     pub(crate) fn hear(&self, node: NodeId) {
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner).insert(node, Instant::now());
+        self.heard.lock().insert(node, Instant::now());
     }
 
     /// Notes what a leader says of itself in an append.
     pub(crate) fn hear_leader(&self, node: NodeId, clock_ms: u64, quorum_silence_ms: Option<u64>) {
         self.hear_clock(node, clock_ms);
-        *self.leader.lock().unwrap_or_else(PoisonError::into_inner) = Some((node, Instant::now()));
+        *self.leader.lock() = Some((node, Instant::now()));
         let silence = quorum_silence_ms.map(Duration::from_millis);
         self.note_quorum(node, silence.and_then(|silence| Instant::now().checked_sub(silence)));
     }
 
     /// Which node was last heard to lead, and when.
     pub(crate) fn last_leader(&self) -> Option<(NodeId, Instant)> {
-        *self.leader.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.leader.lock()
     }
 
     /// Notes that this node asks others for their votes.
     pub(crate) fn note_campaign(&self) {
-        *self.campaign.lock().unwrap_or_else(PoisonError::into_inner) = Some(Instant::now());
+        *self.campaign.lock() = Some(Instant::now());
     }
 
     /// When it last did.
     pub(crate) fn last_campaign(&self) -> Option<Instant> {
-        *self.campaign.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.campaign.lock()
     }
 
     /// Notes what a follower says of itself in the answer to an append.
     pub(crate) fn hear_follower(&self, node: NodeId, clock_ms: u64, has_room: Option<bool>) {
         self.hear_clock(node, clock_ms);
-        self.room.lock().unwrap_or_else(PoisonError::into_inner).insert(node, (has_room, Instant::now()));
+        self.room.lock().insert(node, (has_room, Instant::now()));
     }
 
     fn hear_clock(&self, node: NodeId, clock_ms: u64) {
@@ -203,7 +204,7 @@ impl Peers {
 
     /// What a follower said lately of its disk.
     pub(crate) fn room(&self, node: NodeId) -> Room {
-        let room = self.room.lock().unwrap_or_else(PoisonError::into_inner);
+        let room = self.room.lock();
         match room.get(&node).filter(|(_, heard)| heard.elapsed() <= REACHABLE_AGE_MAX) {
             None => Room::Unheard,
             Some((None, _)) => Room::Untold,
@@ -223,7 +224,7 @@ impl Peers {
 
     /// Notes when a majority last answered a node that leads; `None`: it doesn't lead, or doesn't say.
     pub(crate) fn note_quorum(&self, node: NodeId, acked: Option<Instant>) {
-        let mut known = self.quorum_acked.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.quorum_acked.lock();
         match acked {
             Some(acked) => known.insert(node, acked),
             None => known.remove(&node),
@@ -232,12 +233,12 @@ impl Peers {
 
     /// How long no majority has answered a node that leads; `None`: it doesn't say.
     pub(crate) fn quorum_silence(&self, node: NodeId) -> Option<Duration> {
-        self.quorum_acked.lock().unwrap_or_else(PoisonError::into_inner).get(&node).map(Instant::elapsed)
+        self.quorum_acked.lock().get(&node).map(Instant::elapsed)
     }
 
     /// How long ago a node was heard.
     pub(crate) fn silence(&self, node: NodeId) -> Option<Duration> {
-        let heard = self.heard.lock().unwrap_or_else(PoisonError::into_inner);
+        let heard = self.heard.lock();
         heard.get(&node).map(Instant::elapsed)
     }
 
@@ -291,12 +292,12 @@ fn connect_lazily(net: Arc<dyn Net>, node: NodeId, address: String) -> Channel {
         .connect_with_connector_lazy(tower::service_fn(move |_: Uri| {
             let (net, address, failed_at) = (Arc::clone(&net), address.clone(), Arc::clone(&failed_at));
             async move {
-                let failed = *failed_at.lock().unwrap_or_else(PoisonError::into_inner);
+                let failed = *failed_at.lock();
                 if let Some(failed) = failed.filter(|failed| failed.elapsed() < RECONNECT_PAUSE) {
                     tokio::time::sleep_until(failed + RECONNECT_PAUSE).await;
                 }
                 let connected = net.connect(node, address).await;
-                *failed_at.lock().unwrap_or_else(PoisonError::into_inner) = connected.is_err().then(Instant::now);
+                *failed_at.lock() = connected.is_err().then(Instant::now);
                 connected.map(TokioIo::new)
             }
         }))

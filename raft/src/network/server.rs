@@ -18,6 +18,7 @@ use zyflow_machine::command::{Batch, Command};
 use zyflow_machine::format;
 use zyflow_machine::id::Revision;
 use zyflow_machine::{Digest, Level};
+use zyflow_stdx::error_chain;
 use zyflow_storage::types::TypeConfig;
 
 use super::gate::{Asks, Caller, Gate};
@@ -362,7 +363,7 @@ impl Intake {
 }
 
 fn one_command(bytes: &[u8]) -> Result<Command, String> {
-    let Batch { commands, .. } = format::decode_batch(bytes).map_err(|error| crate::fatal::chain(&error))?;
+    let Batch { commands, .. } = format::decode_batch(bytes).map_err(|error| error_chain(&error))?;
     let [command] = <[Command; 1]>::try_from(commands)
         .map_err(|commands| format!("{} commands under one ticket", commands.len()))?;
     Ok(command)

@@ -20,6 +20,7 @@ use tonic::transport::Channel;
 use tonic::{Status, Streaming};
 use tracing::info;
 use zyflow_crypto::{KeyRing, Lineage, OpenError};
+use zyflow_stdx::error_chain;
 use zyflow_storage::snapshot::{IncomingSnapshot, SnapshotError, SnapshotStore};
 use zyflow_storage::types::{SnapshotMeta, Vote};
 
@@ -30,7 +31,6 @@ use super::proto::snapshot_request::Part;
 use super::wire::{self, Ends, WireError};
 use crate::applier::snapshots::described;
 use crate::applier::{Snapshot, SnapshotFile};
-use crate::fatal::chain;
 use crate::shared::Shared;
 
 /// Bytes of a chunk: 256 KiB, enough to keep a link busy, little enough to hold a few in memory.
@@ -207,13 +207,13 @@ fn keep(
         if let SnapshotError::Open { source: OpenError::UnknownKey { id }, .. } = &error {
             ring.miss(*id);
         }
-        Status::data_loss(chain(&error))
+        Status::data_loss(error_chain(&error))
     })?;
-    described(meta).map_err(|error| Status::data_loss(chain(&error)))
+    described(meta).map_err(|error| Status::data_loss(error_chain(&error)))
 }
 
 fn disk(error: &SnapshotError) -> Status {
-    Status::resource_exhausted(chain(error))
+    Status::resource_exhausted(error_chain(error))
 }
 
 async fn forward_chunks(

@@ -8,6 +8,7 @@ use zyflow_crypto::{KeyRing, Lineage, PLAINTEXT_BYTES_MAX, Purpose};
 use zyflow_machine::command::{Batch, Command};
 use zyflow_machine::format;
 use zyflow_machine::id::{ClusterTime, RecordId};
+use zyflow_stdx::error_chain;
 use zyflow_storage::types::Payload;
 
 use super::{Answer, ENTRY_BYTES_TARGET, Proposal, Ticket};
@@ -82,7 +83,7 @@ impl Sealer {
                 sealed.push(SealedBatch { payload: Payload(envelope.into()), commands: batch.commands, tickets });
             }
             Err(error) => {
-                let reason = crate::fatal::chain(&error);
+                let reason = error_chain(&error);
                 error!(reason, "sealing an entry failed");
                 refuse(tickets, &ProposeError::Fatal(reason));
             }

@@ -3,8 +3,9 @@
 //! The [`pace`](super::pace) limits what waits by its callers' time, and the queue by number. Neither bounds memory where commands are large and callers
 //! patient. Small commands aren't counted here: their number bounds them, and a flood of large ones must not keep a claim from being renewed.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::{Mutex, MutexGuard};
 use zyflow_machine::command::{Body, Command};
 use zyflow_machine::format;
 
@@ -60,7 +61,7 @@ impl Room {
     }
 
     fn held(&self) -> MutexGuard<'_, Held> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

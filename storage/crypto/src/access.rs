@@ -12,10 +12,10 @@
 use std::fmt;
 use std::str::FromStr;
 
+use hex::FromHex;
 use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
-use crate::hex;
 use crate::random::{self, RandomError};
 
 /// What a token is for.
@@ -103,7 +103,7 @@ impl FromStr for AccessToken {
     fn from_str(text: &str) -> Result<Self, AccessTokenError> {
         let parts = |kind: TokenKind| Some((kind, text.strip_prefix(kind.beginning())?));
         let (kind, digits) = TokenKind::ALL.into_iter().find_map(parts).ok_or(AccessTokenError)?;
-        let bytes: Zeroizing<[u8; 48]> = Zeroizing::new(hex::decode(digits).ok_or(AccessTokenError)?);
+        let bytes: Zeroizing<[u8; 48]> = Zeroizing::new(FromHex::from_hex(digits).map_err(|_| AccessTokenError)?);
         let number = |at: usize| bytes[at..at + 8].iter().fold(0, |number: u64, byte| number << 8 | u64::from(*byte));
         let mut secret = Zeroizing::new([0; 32]);
         secret.copy_from_slice(&bytes[16..]);

@@ -28,9 +28,9 @@ use std::fmt;
 use std::str::FromStr;
 
 use aes_gcm::{AeadInOut, Nonce, Tag};
+use hex::FromHex;
 use subtle::ConstantTimeEq;
 
-use crate::hex;
 use crate::key::{COMMITMENT_BYTES, KeyId, KeyRing, Purpose, SALT_BYTES};
 use crate::random::{self, RandomError};
 
@@ -70,7 +70,7 @@ impl Lineage {
 
 impl fmt::Display for Lineage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let digits = hex::encode(&self.0);
+        let digits = hex::encode(self.0);
         write!(f, "{}-{}-{}-{}-{}", &digits[..8], &digits[8..12], &digits[12..16], &digits[16..20], &digits[20..])
     }
 }
@@ -97,7 +97,11 @@ impl FromStr for Lineage {
             36 if text.char_indices().all(|(at, char)| (char == '-') == is_hyphen(at)) => Some(text.replace('-', "")),
             _ => None,
         };
-        digits.as_deref().and_then(hex::decode).map(Lineage).ok_or_else(|| LineageError(text.to_owned()))
+        digits
+            .as_deref()
+            .and_then(|digits| FromHex::from_hex(digits).ok())
+            .map(Lineage)
+            .ok_or_else(|| LineageError(text.to_owned()))
     }
 }
 
@@ -191,7 +195,7 @@ pub struct Opened {
 impl fmt::Debug for Opened {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Opened")
-            .field("entry_id", &hex::encode(&self.entry_id))
+            .field("entry_id", &hex::encode(self.entry_id))
             .field("key_id", &self.key_id)
             .field("plaintext_bytes", &self.plaintext.len())
             .finish()

@@ -87,14 +87,14 @@ fn name_of(identity: &Identity, common_name: &str) -> String {
     }
 }
 
-fn is_name(name: &str) -> bool {
+pub(crate) fn is_name(name: &str) -> bool {
     name.len() <= NAME_CHARS_MAX
         && name.starts_with(|first: char| first.is_ascii_alphanumeric())
         && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || matches!(byte, b'.' | b'_' | b'-'))
 }
 
 /// 60 bits of the name's SHA-256, as `deploy/certificates.sh` has it.
-fn number_of(name: &str) -> u64 {
+pub(crate) fn number_of(name: &str) -> u64 {
     let digest = Sha256::digest(name.as_bytes());
     digest[..8].iter().fold(0, |number: u64, byte| number << 8 | u64::from(*byte)) >> 4
 }

@@ -20,12 +20,14 @@
 //! issuing node's to know.
 
 mod authority;
+mod certificate_folder;
 mod invitation;
 mod renewal;
 mod token;
 
 pub(crate) use authority::hash_of;
 pub use authority::{Authority, AuthorityError, NodeKey, Request};
+pub use certificate_folder::{CertificateFolder, IssueError};
 pub use invitation::Invitation;
 pub use renewal::{RENEWABLE_FOR, Renewal, renewal_request};
 pub use token::{JoinToken, SecretHash, TokenError};

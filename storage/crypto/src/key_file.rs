@@ -17,9 +17,9 @@ use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use hex::FromHex;
 use zeroize::{Zeroize, Zeroizing};
 
-use crate::hex;
 use crate::key::{DataKey, KEY_BYTES, KeyId, KeyRing};
 use crate::private_file::{self, PrivateFileError};
 use crate::random::{self, RandomError};
@@ -182,7 +182,8 @@ fn parse_key<'a>(header: &str, lines: &mut impl Iterator<Item = &'a str>) -> Res
     let id = header.strip_prefix(HEADER).ok_or("its first line is another one")?;
     let is_decimal = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_digit());
     let id = id.parse().ok().filter(|_| is_decimal).ok_or("the id is not a number below 2^32")?;
-    let mut bytes = hex::decode(lines.next().ok_or("the key's line is missing")?).ok_or("the key is not 64 digits")?;
+    let mut bytes = <[u8; 32]>::from_hex(lines.next().ok_or("the key's line is missing")?)
+        .map_err(|_| "the key is not 64 digits")?;
     let secret = Zeroizing::new(bytes);
     bytes.zeroize();
     Ok(DataKey::new(KeyId(id), secret))

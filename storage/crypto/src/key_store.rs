@@ -17,12 +17,13 @@ use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
+use hex::FromHex;
+use parking_lot::{Mutex, MutexGuard};
 use zeroize::{Zeroize, Zeroizing};
 
 use crate::envelope::{self, Lineage, OpenError, SealError};
-use crate::hex;
 use crate::key::{DataKey, KeyId, KeyRing, Purpose};
 use crate::local::{LocalKey, LocalKeyError};
 use crate::private_file::{self, PrivateFileError};
@@ -269,7 +270,7 @@ impl KeyStore {
     }
 
     fn turn(&self) -> MutexGuard<'_, Kept> {
-        self.kept.lock().unwrap_or_else(PoisonError::into_inner)
+        self.kept.lock()
     }
 
     fn store(&self, keys: &[Arc<DataKey>], active: &DataKey, kept: &Kept) -> Result<(), KeyStoreError> {
@@ -352,7 +353,7 @@ fn parse(plain: &[u8]) -> Result<Contents, &'static str> {
         match parts.next().ok_or(OTHER)? {
             FORMER => drop(contents.former.insert(id)),
             digits => {
-                let mut bytes = hex::decode(digits).ok_or(OTHER)?;
+                let mut bytes = <[u8; 32]>::from_hex(digits).map_err(|_| OTHER)?;
                 let secret = Zeroizing::new(bytes);
                 bytes.zeroize();
                 contents.keys.push(DataKey::new(id, secret).of_generation(generation));

@@ -27,7 +27,6 @@
 //! Deliberately not here: permissions, when the data key changes, and any knowledge of terms, log indexes or revisions. A log id
 //! can be written twice with different contents, so neither a nonce nor a key nor associated data may come from one.
 
-mod hex;
 mod key;
 mod private_file;
 mod random;

@@ -30,12 +30,13 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use aes_gcm::{AeadInOut, Aes256Gcm, KeyInit, Nonce, Tag};
 use arc_swap::ArcSwap;
 use hkdf::Hkdf;
+use parking_lot::Mutex;
 use sha2::Sha256;
 use zeroize::Zeroizing;
 
@@ -254,7 +255,7 @@ impl LocalKey {
 
     /// Begins another epoch, unless another thread has done so since `full` was active.
     fn rotate(&self, full: EpochId) -> Result<(), LocalKeyError> {
-        let _one_at_a_time = self.rotation.lock().unwrap_or_else(PoisonError::into_inner);
+        let _one_at_a_time = self.rotation.lock();
         if self.active.load().id == full {
             self.active.store(Arc::new(Epoch::begin(&self.expand)?));
         }

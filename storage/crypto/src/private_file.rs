@@ -2,15 +2,14 @@
 //!
 //! A written file appears under its name complete and synced. Deliberately not here: what the bytes mean.
 
-use std::ffi::OsString;
-use std::fs::{self, File, Metadata, OpenOptions};
-use std::io::{self, Read, Write};
+use std::fs::{self, File, Metadata};
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
 use zeroize::Zeroizing;
+use zyflow_stdx::atomic_file::{self, Staged};
 
-use crate::hex;
-use crate::random::{self, RandomError};
+use crate::random::RandomError;
 
 /// The longest secret file that is read: 64 KiB. A private key in PEM with a chain before it is a few KiB.
 const SECRET_BYTES_MAX: usize = 64 << 10;
@@ -136,49 +135,19 @@ fn is_private(path: &Path, mode: u32) -> bool {
 
 /// Makes a secret file with mode 0600: whole and synced, or not at all; never in place of another.
 pub(crate) fn create(path: &Path, contents: &[u8]) -> Result<(), PrivateFileError> {
-    write(path, contents, |temporary| {
-        let linked = fs::hard_link(temporary, path);
-        let removed = fs::remove_file(temporary);
-        linked.and(removed)
-    })
+    Staged::new(path, contents).and_then(Staged::create).map_err(|source| write_error(path, source))
 }
 
 /// The same, in the place of the file that was there.
 pub(crate) fn replace(path: &Path, contents: &[u8]) -> Result<(), PrivateFileError> {
-    write(path, contents, |temporary| fs::rename(temporary, path))
+    atomic_file::replace(path, contents).map_err(|source| write_error(path, source))
 }
 
-/// Writes a file under another name first; `finish` gives it its own.
-fn write(path: &Path, contents: &[u8], finish: impl FnOnce(&Path) -> io::Result<()>) -> Result<(), PrivateFileError> {
-    let failed = |source| PrivateFileError::Write { path: path.to_owned(), source };
-    let Some(name) = path.file_name() else {
-        return Err(failed(io::Error::new(io::ErrorKind::InvalidInput, "the path names no file")));
-    };
-    let suffix = random::bytes::<4>().map_err(|source| PrivateFileError::Random { path: path.to_owned(), source })?;
-    let mut temporary = OsString::from(".");
-    temporary.push(name);
-    temporary.push(format!(".{}.new", hex::encode(&suffix)));
-    let temporary = path.with_file_name(temporary);
-
-    if let Err(source) = write_synced(&temporary, contents).and_then(|()| finish(&temporary)) {
-        // What isn't there needn't go.
-        drop(fs::remove_file(&temporary));
-        let exists = source.kind() == io::ErrorKind::AlreadyExists;
-        return Err(if exists { PrivateFileError::Exists { path: path.to_owned() } } else { failed(source) });
+fn write_error(path: &Path, source: io::Error) -> PrivateFileError {
+    let path = path.to_owned();
+    if source.kind() == io::ErrorKind::AlreadyExists {
+        PrivateFileError::Exists { path }
+    } else {
+        PrivateFileError::Write { path, source }
     }
-    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    if cfg!(windows) {
-        // NTFS keeps a journal of names, and opens no folder as a file.
-        return Ok(());
-    }
-    File::open(folder).and_then(|folder| folder.sync_all()).map_err(failed)
-}
-
-fn write_synced(path: &Path, contents: &[u8]) -> io::Result<()> {
-    let mut options = OpenOptions::new();
-    #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
-    let mut file = options.write(true).create_new(true).open(path)?;
-    file.write_all(contents)?;
-    file.sync_all()
 }

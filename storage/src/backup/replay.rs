@@ -18,11 +18,12 @@ use zyflow_machine::evolve::evolve;
 use zyflow_machine::forget::is_left_of;
 use zyflow_machine::id::{ClusterTime, EventId, RecordId, Revision};
 use zyflow_machine::record::{CLIENTS, Record, Restore, Retention};
+use zyflow_stdx::error_chain;
 
 use super::archive::{Archive, Object, keys_of, require_keys};
 use super::object::Reader;
 use super::{BackupError, object};
-use crate::tables::{Body, Codec, Row, TravellingVersion, chain};
+use crate::tables::{Body, Codec, Row, TravellingVersion};
 
 const FILE: &str = "replay.sqlite";
 const KEY_FILE: &str = "replay.key";
@@ -227,7 +228,7 @@ impl Replay {
             return Err(damaged("is out of order"));
         }
         let row = given.body.row(given.version, given.id, given.previous);
-        let row = row.map_err(|error| damaged(&format!("can't be read: {}", chain(&error))))?;
+        let row = row.map_err(|error| damaged(&format!("can't be read: {}", error_chain(&error))))?;
         let (revision, time) = (given.version.revision(), row.provenance.time);
         if self.state.time > Some(time) {
             return Err(damaged("is older than the one before it"));

@@ -21,10 +21,11 @@ use zyflow_crypto::backup::object_name;
 use zyflow_crypto::{KeyRing, KeyStore, KeyStoreError, Lineage, LocalKey, LocalKeyError, OpenError, Purpose};
 use zyflow_machine::format::{self, FormatError};
 use zyflow_machine::id::{ClusterTime, Revision};
+use zyflow_stdx::atomic_file::sync_folder;
 
 use super::{After, BackupError, OBJECT_BYTES, Sealing};
 use crate::codec::{CodecError, decode_roster, encode_roster};
-use crate::layout::{Layout, LayoutError, sync_folder};
+use crate::layout::{Layout, LayoutError};
 use crate::log::{Identity, LogConfig, LogError, LogStore, READ_BYTES_MAX};
 use crate::snapshot::{SnapshotError, SnapshotStore};
 use crate::tables::{self, Position, Tables, TablesConfig, TablesError};

@@ -43,7 +43,7 @@ pub(crate) struct Lock {
 /// Writes the identity into the folder of a new log and syncs it.
 pub(crate) fn create(dir: &Path, identity: &Identity) -> Result<(), LogError> {
     let path = dir.join(FILE);
-    let text = format!("{TITLE}\nformat {FORMAT}\nlineage {}\nnode {}\n", hex(&identity.lineage), identity.node);
+    let text = format!("{TITLE}\nformat {FORMAT}\nlineage {}\nnode {}\n", hex::encode(identity.lineage), identity.node);
     std::fs::write(&path, text).map_err(LogError::file("write", &path))?;
     let file = File::open(&path).map_err(LogError::file("open", &path))?;
     file.sync_all().map_err(LogError::file("sync", &path))
@@ -69,7 +69,7 @@ pub(crate) fn check(dir: &Path, expected: &Identity) -> Result<Lock, LogError> {
     }
     let found = found.map_err(|reason| LogError::IdentityDamaged { path, reason })?;
     if found.lineage != expected.lineage {
-        let (found, expected) = (hex(&found.lineage), hex(&expected.lineage));
+        let (found, expected) = (hex::encode(found.lineage), hex::encode(expected.lineage));
         return Err(LogError::OtherLineage { dir: dir.to_owned(), found, expected });
     }
     if found.node != expected.node {
@@ -105,19 +105,8 @@ fn field<'a>(line: Option<&'a str>, name: &str) -> Option<&'a str> {
     line?.strip_prefix(name)
 }
 
-fn hex(bytes: &[u8]) -> String {
-    use std::fmt::Write;
-    bytes.iter().fold(String::new(), |mut out, byte| {
-        write!(out, "{byte:02x}").expect("invariant: writing to a String doesn't fail");
-        out
-    })
-}
-
 fn unhex(text: &str) -> Option<[u8; 16]> {
-    let digits: Vec<u8> =
-        text.chars().map(|c| c.to_digit(16).and_then(|d| u8::try_from(d).ok())).collect::<Option<_>>()?;
-    let bytes: Vec<u8> = digits.chunks(2).map(|pair| pair.iter().fold(0, |byte, digit| byte << 4 | digit)).collect();
-    if digits.len() == 32 { bytes.try_into().ok() } else { None }
+    hex::FromHex::from_hex(text).ok()
 }
 
 #[cfg(test)]

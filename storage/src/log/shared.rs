@@ -1,10 +1,11 @@
 //! What the store, its readers, its handles and the writer thread share.
 
 use std::sync::{
-    Arc, Mutex, MutexGuard, PoisonError,
+    Arc,
     atomic::{AtomicU64, Ordering},
 };
 
+use parking_lot::{Mutex, MutexGuard};
 use rocksdb::DB;
 use tokio::sync::watch;
 
@@ -46,7 +47,7 @@ impl Shared {
 
     /// The view, for a moment. Nothing is awaited and no disk is touched while it is held.
     pub(crate) fn view(&self) -> MutexGuard<'_, View> {
-        self.view.lock().unwrap_or_else(PoisonError::into_inner)
+        self.view.lock()
     }
 
     /// The first error, if there was one.
@@ -115,12 +116,12 @@ impl Shared {
     /// Keeps a job that nobody waits for until the next one, or until the log rests. To be called with the view locked, so that
     /// jobs keep their order. One that is kept already is replaced: the newer commit index says all.
     pub(crate) fn defer(&self, submitted: Submitted) {
-        *self.deferred.lock().unwrap_or_else(PoisonError::into_inner) = Some(submitted);
+        *self.deferred.lock() = Some(submitted);
     }
 
     /// Takes the kept job out, if it is as asked for.
     pub(crate) fn take_deferred(&self, is_wanted: impl FnOnce(&Submitted) -> bool) -> Option<Submitted> {
-        self.deferred.lock().unwrap_or_else(PoisonError::into_inner).take_if(|submitted| is_wanted(submitted))
+        self.deferred.lock().take_if(|submitted| is_wanted(submitted))
     }
 
     pub(crate) fn set_free_bytes(&self, bytes: u64) {

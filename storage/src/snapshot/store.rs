@@ -11,11 +11,11 @@ use std::sync::Arc;
 use fs_err as fs;
 use zyflow_crypto::{KeyId, KeyRing, Lineage, OpenError};
 use zyflow_machine::Digest;
+use zyflow_stdx::atomic_file::sync_folder;
 
 use super::SnapshotError;
 use super::format::{self, Header, Item, Parts, Reader};
 use super::tally::{RECORDS_AT_ONCE, Tally};
-use crate::layout::sync_folder;
 use crate::tables::{Position, SnapshotSource, TravellingVersion};
 
 const ENDING: &str = ".snapshot";

@@ -13,6 +13,7 @@
 use fs_err as fs;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use zyflow_stdx::error_chain;
 
 use rusqlite::Connection;
 use zyflow_crypto::{Lineage, LocalKey};
@@ -66,7 +67,7 @@ pub(crate) fn open(config: &TablesConfig, key: &Arc<LocalKey>) -> Result<Databas
     match load(config, key, generation) {
         Ok(database) => Ok(database),
         Err(error) if error.is_damage() => {
-            let reason = chain(&error);
+            let reason = error_chain(&error);
             tracing::warn!(reason, "the tables can't be believed, they are built anew from snapshot and log");
             let database = begin(config, key, generation + 1, Some(reason))?;
             remove_others(dir, Some(generation + 1))?;
@@ -311,16 +312,4 @@ fn remove_database(path: &Path) -> Result<(), TablesError> {
         }
     }
     Ok(())
-}
-
-/// An error with all that caused it, in one line.
-pub(crate) fn chain(error: &dyn std::error::Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        cause = error.source();
-    }
-    text
 }

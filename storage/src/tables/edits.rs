@@ -3,8 +3,8 @@
 //! It is only a hint to look at once: checkouts look at every revision a little later. Where the project isn't found cheaply, all are told.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use zyflow_machine::id::RecordId;
 use zyflow_machine::record::{Kind, Record};
@@ -54,7 +54,7 @@ impl Edits {
 
     fn listeners(&self) -> MutexGuard<'_, BTreeMap<String, watch::Sender<()>>> {
         // Every step leaves the map whole.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

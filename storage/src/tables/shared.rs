@@ -9,10 +9,11 @@ use tokio::sync::{Notify, broadcast, watch};
 use zyflow_crypto::LocalKey;
 use zyflow_machine::Machine;
 use zyflow_machine::id::Revision;
+use zyflow_stdx::error_chain;
 
 use super::codec::Codec;
 use super::config::TablesConfig;
-use super::database::{Database, chain, mark_damaged};
+use super::database::{Database, mark_damaged};
 use super::edits::Edits;
 use super::entry::Position;
 use super::error::TablesError;
@@ -149,7 +150,7 @@ impl Shared {
             is_first
         });
         if is_first {
-            let reason = chain(&*error);
+            let reason = error_chain(&*error);
             tracing::error!(reason, "the tables failed, this node can't go on with them");
             if error.is_damage() {
                 mark_damaged(&self.config.dir, &reason);

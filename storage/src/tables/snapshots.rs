@@ -8,6 +8,7 @@ use std::sync::Arc;
 use rusqlite::Connection;
 use zyflow_machine::id::{EventId, RecordId, Revision, SessionId};
 use zyflow_machine::{Digest, Machine};
+use zyflow_stdx::atomic_file::sync_folder;
 
 use super::body::Body;
 use super::codec::Codec;
@@ -213,7 +214,7 @@ impl Installation {
         let path = &self.database.path;
         fs_err::File::open(path).and_then(|file| file.sync_all()).map_err(TablesError::file("sync", path))?;
         let dir = &self.tables.shared.config.dir;
-        crate::layout::sync_folder(dir).map_err(TablesError::file("sync", dir))?;
+        sync_folder(dir).map_err(TablesError::file("sync", dir))?;
         let (state, sessions) = load_state(connection, &self.database.codec)?;
         self.database.undone = Undone::load(connection, &self.database.codec)?;
         self.database.state = state;

@@ -9,13 +9,14 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Write};
+use std::io::{self};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use fs_err as fs;
 use rusqlite::{Connection, OptionalExtension as _};
 use serde::{Deserialize, Serialize};
+use zyflow_stdx::atomic_file;
 
 use super::codec::{self, FormatError};
 use super::{Record, StateSeal};
@@ -285,11 +286,5 @@ fn read_if_there(file: &Path) -> io::Result<Option<Vec<u8>>> {
 fn replace(file: &Path, bytes: &[u8]) -> io::Result<()> {
     let mut name = file.as_os_str().to_owned();
     name.push(NEW_SUFFIX);
-    let new = PathBuf::from(name);
-    let mut handle = fs::File::create(&new)?;
-    handle.write_all(bytes)?;
-    handle.sync_all()?;
-    fs::rename(&new, file)?;
-    let folder = file.parent().expect("invariant: files of the store lie in its folder");
-    fs::File::open(folder)?.sync_all()
+    atomic_file::replace_via(Path::new(&name), file, bytes)
 }

@@ -1,14 +1,15 @@
 //! A checkout that lasts: whatever ends it, a folder that isn't there, a new clone in its place, a disk that can't be read or a panic, is told, and
 //! it begins anew after a pause.
 
-use std::error::Error as _;
 use std::future::Future;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout_at};
 use tokio_util::sync::CancellationToken;
+use zyflow_stdx::Backoff;
+use zyflow_stdx::error_chain;
 
-use super::{Checkout, Error, Handle};
+use super::{Checkout, Handle};
 use crate::cluster::Cluster;
 
 /// The first pause before it begins anew, doubled up to [`PAUSE_MAX`].
@@ -24,7 +25,7 @@ impl<C: Cluster> Checkout<C> {
         F: Future<Output = Result<(), String>> + Send,
     {
         let mut wishes = self.wishes.clone();
-        let mut pause = PAUSE_FIRST;
+        let mut pause = Backoff::new(PAUSE_FIRST, PAUSE_MAX);
         let mut told = String::new();
         while !shutdown.is_cancelled() {
             wishes.mark_unchanged();
@@ -32,12 +33,12 @@ impl<C: Cluster> Checkout<C> {
             let reason = match may_begin().await {
                 Ok(()) => match self.run(shutdown.clone()).await {
                     Ok(()) => return,
-                    Err(error) => chain(&error),
+                    Err(error) => error_chain(&error),
                 },
                 Err(reason) => reason,
             };
             if begun.elapsed() > PAUSE_MAX {
-                pause = PAUSE_FIRST;
+                pause = Backoff::new(PAUSE_FIRST, PAUSE_MAX);
             }
             if reason != told {
                 tracing::error!(checkout = %self.config.root.display(), reason, "a checkout stopped; it begins anew after a pause");
@@ -49,9 +50,8 @@ impl<C: Cluster> Checkout<C> {
                 () = shutdown.cancelled() => return,
                 // Whoever asks for something doesn't wait.
                 Ok(()) = wishes.changed() => {}
-                () = sleep(pause) => {}
+                () = sleep(pause.next_delay()) => {}
             }
-            pause = (pause * 2).min(PAUSE_MAX);
         }
     }
 }
@@ -76,14 +76,4 @@ impl Handle {
         let reason = status.stopped.or(status.paused.filter(|_| status.asked >= number));
         Err(reason.unwrap_or_else(|| "it is still being looked at".to_owned()))
     }
-}
-
-/// An error with all its causes on one line.
-fn chain(error: &Error) -> String {
-    let (mut text, mut cause) = (error.to_string(), error.source());
-    while let Some(next) = cause {
-        text = format!("{text}: {next}");
-        cause = next.source();
-    }
-    text
 }

@@ -1,7 +1,8 @@
 //! Lets others see that a checkout's thread is stuck in a call of its disk, which it can't say itself.
 
+use parking_lot::{Mutex, MutexGuard};
 use std::future::poll_fn;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// No step of the engine takes this long on a disk that works.
@@ -32,6 +33,6 @@ impl Pulse {
     }
 
     fn since(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -8,7 +8,8 @@ use crate::read::{Consistency, Read};
 use crate::session::Session;
 use futures::future::join_all;
 use hdrhistogram::Histogram;
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -79,13 +80,13 @@ pub(super) async fn run(load: &Arc<Load>, clients: usize) -> Result<Tally, Failu
         ended.map_err(|error| Failure::new(Code::Protocol, format!("a client of the benchmark failed: {error}")))?;
     }
     let tally = Arc::into_inner(tally).expect("invariant: every client has ended");
-    Ok(tally.into_inner().unwrap_or_else(PoisonError::into_inner))
+    Ok(tally.into_inner())
 }
 
 async fn client(load: Arc<Load>, number: usize, tally: Arc<Mutex<Tally>>) {
     let session = Session::new(load.client.clone(), "zyflow bench", number);
     let mut numbers = Numbers::new(number);
-    let count = |began, result| tally.lock().unwrap_or_else(PoisonError::into_inner).count(began, result);
+    let count = |began, result| tally.lock().count(began, result);
     while let Some(began) = Some(Instant::now()).filter(|now| *now < load.end) {
         if load.batch == 1 {
             count(began, load.operate(&session, &mut numbers).await);
@@ -117,29 +118,20 @@ impl Load {
     }
 }
 
-/// Reproducible numbers (`SplitMix64`: Steele, Lea, Flood 2014): the same clients do the same in every run.
-pub(super) struct Numbers(u64);
+/// Reproducible numbers: the same clients do the same in every run.
+pub(super) struct Numbers(fastrand::Rng);
 
 impl Numbers {
     pub(super) fn new(client: usize) -> Self {
-        let client = u64::try_from(client).unwrap_or(u64::MAX);
-        Self(client.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ 0x5851_f42d_4c95_7f2d)
+        Self(fastrand::Rng::with_seed(u64::try_from(client).unwrap_or(u64::MAX)))
     }
 
     fn split(&mut self) -> Self {
-        Self(self.next())
-    }
-
-    fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
+        Self(self.0.fork())
     }
 
     pub(super) fn below(&mut self, limit: usize) -> usize {
-        let limit = u64::try_from(limit).unwrap_or(u64::MAX).max(1);
-        usize::try_from(self.next() % limit).expect("invariant: below a usize")
+        self.0.usize(..limit.max(1))
     }
 
     /// Text of this many bytes that compresses badly, eight letters a number.
@@ -147,7 +139,7 @@ impl Numbers {
         const LETTERS: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
         let mut text = Vec::with_capacity(bytes + 8);
         while text.len() < bytes {
-            text.extend(self.next().to_le_bytes().map(|byte| LETTERS[usize::from(byte % 64)]));
+            text.extend(self.0.u64(..).to_le_bytes().map(|byte| LETTERS[usize::from(byte % 64)]));
         }
         text.truncate(bytes);
         String::from_utf8(text).expect("invariant: the letters are ASCII")

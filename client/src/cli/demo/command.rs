@@ -7,12 +7,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use fastrand::Rng;
 use serde_json::Value;
 use tokio::process::Command;
 
 use super::editors::{Journal, pause};
 use super::habits;
-use super::random::Random;
 
 /// The name of the editor who works by command.
 const NAME: &str = "command";
@@ -85,7 +85,7 @@ pub(super) async fn work(
     span: Duration,
     journal: &Arc<Journal>,
 ) -> anyhow::Result<Commanded> {
-    let mut random = Random::new(0x5eed_c0de);
+    let mut random = Rng::with_seed(0x5eed_c0de);
     let mut done = Commanded::default();
     let mut number = 0;
     let end = Instant::now() + span;

@@ -10,15 +10,16 @@ use std::fs::File;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
+use fastrand::Rng;
+use parking_lot::Mutex;
 
 use super::account::Ledger;
 use super::file::SpecFile;
 use super::habits::{self, Habit};
-use super::random::Random;
 
 /// Pauses between two edits of one editor, in milliseconds: sixteen edits a second from ten editors, all on one file.
 const PAUSE_MS: std::ops::Range<u64> = 250..1000;
@@ -49,7 +50,7 @@ impl Journal {
 
     pub(super) fn note(&self, what: &str) -> anyhow::Result<()> {
         let line = format!("{:>9.3} s  {what}\n", self.began.elapsed().as_secs_f64());
-        let mut file = self.file.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut file = self.file.lock();
         file.write_all(line.as_bytes()).context("writing the journal of the editors")
     }
 }
@@ -67,7 +68,7 @@ struct Desk {
     /// Held while a turn lasts.
     turn: Arc<Mutex<Newest>>,
     journal: Arc<Journal>,
-    random: Random,
+    random: Rng,
     buffer: String,
     /// The buffer may be a text that nobody else has seen.
     must_look: bool,
@@ -95,7 +96,7 @@ pub(super) async fn run(files: &[SpecFile], span: Duration, journal: &Arc<Journa
             elsewhere: elsewhere.map(|(_, file)| file.clone()).collect(),
             turn: Arc::clone(&turns[checkout]),
             journal: Arc::clone(journal),
-            random: Random::new(0x5eed + u64::try_from(number)?),
+            random: Rng::with_seed(0x5eed + u64::try_from(number)?),
             buffer: String::new(),
             must_look: true,
             written: Written::default(),
@@ -123,7 +124,7 @@ impl Desk {
 
     fn edit(&mut self) -> anyhow::Result<()> {
         let turn = Arc::clone(&self.turn);
-        let goes_on = self.habit == Habit::Stale && !self.random.happens(FRESH_IN_TEN) && !self.must_look;
+        let goes_on = self.habit == Habit::Stale && self.random.u64(..10) >= FRESH_IN_TEN && !self.must_look;
         let (mut newest, is_stale) = self.turn(&turn, goes_on)?;
         if is_stale {
             self.written.stale_saves += 1;
@@ -141,7 +142,7 @@ impl Desk {
             }
             Habit::Pieces => {
                 self.buffer = habits::with_line(&self.buffer, &token, random);
-                let pause = Duration::from_millis(random.below(PIECE_PAUSE_MS_MAX));
+                let pause = Duration::from_millis(random.u64(..PIECE_PAUSE_MS_MAX));
                 self.file.overwrite_slowly(&self.buffer, pause)?;
             }
             Habit::Move => {
@@ -177,10 +178,10 @@ impl Desk {
         &self,
         turn: &'a Mutex<Newest>,
         goes_on: bool,
-    ) -> anyhow::Result<(std::sync::MutexGuard<'a, Newest>, bool)> {
+    ) -> anyhow::Result<(parking_lot::MutexGuard<'a, Newest>, bool)> {
         let end = Instant::now() + KNOWN_WITHIN;
         loop {
-            let newest = turn.lock().unwrap_or_else(PoisonError::into_inner);
+            let newest = turn.lock();
             if !goes_on || Instant::now() > end {
                 return Ok((newest, false));
             }
@@ -230,14 +231,14 @@ impl Desk {
 }
 
 /// The pause before an editor's next edit.
-pub(super) fn pause(random: &mut Random) -> Duration {
-    Duration::from_millis(PAUSE_MS.start + random.below(PAUSE_MS.end - PAUSE_MS.start))
+pub(super) fn pause(random: &mut Rng) -> Duration {
+    Duration::from_millis(random.u64(PAUSE_MS))
 }
 
 /// Adds a line behind a random one by the real `sed -i`, which reads the file anew. In the upper half, so that the line is still
 /// there if some are deleted meanwhile.
-fn sed(file: &SpecFile, seen: &str, token: &str, random: &mut Random) -> anyhow::Result<()> {
-    let at = 1 + random.index(seen.lines().count() / 2);
+fn sed(file: &SpecFile, seen: &str, token: &str, random: &mut Rng) -> anyhow::Result<()> {
+    let at = random.usize(1..=(seen.lines().count() / 2).max(1));
     let end = if file.is_crlf() { "\\r" } else { "" };
     let script = format!("{at}a\\{}{end}", habits::line(token));
     let output = Command::new("sed").arg("-i").arg(&script).arg(file.path()).output().context("running sed")?;
@@ -259,10 +260,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let lf = SpecFile::new(folder.path().join("tasks.md"));
         lf.overwrite("# List\n- [ ] a\n- [ ] b\n").unwrap();
-        sed(&lf, &lf.text().unwrap(), "sed-0001", &mut Random::new(1)).unwrap();
+        sed(&lf, &lf.text().unwrap(), "sed-0001", &mut Rng::with_seed(1)).unwrap();
         assert_eq!(lf.text().unwrap().matches("- [ ] written by sed-0001\n").count(), 1);
         let crlf = lf.to_crlf().unwrap();
-        sed(&crlf, &crlf.text().unwrap(), "sed-0002", &mut Random::new(2)).unwrap();
+        sed(&crlf, &crlf.text().unwrap(), "sed-0002", &mut Rng::with_seed(2)).unwrap();
         let text = crlf.text().unwrap();
         assert_eq!((text.lines().count(), crlf.bytes().unwrap()), (5, crlf.rendered(&text)));
     }

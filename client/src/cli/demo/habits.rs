@@ -2,7 +2,7 @@
 //!
 //! A token is a word that stands for one edit: the editor's name, a dash and four digits. It is written once, never again.
 
-use super::random::Random;
+use fastrand::Rng;
 
 /// Digits of a token's number.
 const DIGITS: usize = 4;
@@ -88,15 +88,15 @@ pub(super) fn line(token: &str) -> String {
 }
 
 /// The text with one more line, at a random place below the first.
-pub(super) fn with_line(text: &str, token: &str, random: &mut Random) -> String {
+pub(super) fn with_line(text: &str, token: &str, random: &mut Rng) -> String {
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
-    let at = 1 + random.index(lines.len());
+    let at = random.usize(1..=lines.len().max(1));
     lines.insert(at.min(lines.len()), line(token));
     joined(&lines)
 }
 
 /// The text with a box ticked and its line reworded; a line more where no line can be.
-pub(super) fn reworded(text: &str, token: &str, random: &mut Random) -> String {
+pub(super) fn reworded(text: &str, token: &str, random: &mut Rng) -> String {
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
     let is_fit = |line: &str| line.starts_with("- [") && line.len() < LINE_BYTES_MAX;
     let Some(at) = pick(&lines, is_fit, random) else { return with_line(text, token, random) };
@@ -106,18 +106,18 @@ pub(super) fn reworded(text: &str, token: &str, random: &mut Random) -> String {
 }
 
 /// The text with one written line elsewhere, and one more.
-pub(super) fn moved(text: &str, token: &str, random: &mut Random) -> String {
+pub(super) fn moved(text: &str, token: &str, random: &mut Rng) -> String {
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
     if let Some(from) = pick(&lines, is_written, random) {
         let line = lines.remove(from);
-        let to = 1 + random.index(lines.len());
+        let to = random.usize(1..=lines.len().max(1));
         lines.insert(to.min(lines.len()), line);
     }
     with_line(&joined(&lines), token, random)
 }
 
 /// The text without one written line but with one more, and the tokens of the line that is gone.
-pub(super) fn deleted(text: &str, token: &str, random: &mut Random) -> (String, Vec<String>) {
+pub(super) fn deleted(text: &str, token: &str, random: &mut Rng) -> (String, Vec<String>) {
     let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
     let gone = pick(&lines, is_written, random).map(|at| lines.remove(at)).unwrap_or_default();
     let gone = tokens(&gone).map(str::to_owned).collect();
@@ -128,9 +128,9 @@ fn is_written(line: &str) -> bool {
     line.starts_with("- [") && line.contains("written ") && tokens(line).next().is_some()
 }
 
-fn pick(lines: &[String], is_fit: impl Fn(&str) -> bool, random: &mut Random) -> Option<usize> {
+fn pick(lines: &[String], is_fit: impl Fn(&str) -> bool, random: &mut Rng) -> Option<usize> {
     let fit: Vec<usize> = (0..lines.len()).filter(|at| is_fit(&lines[*at])).collect();
-    fit.get(random.index(fit.len())).copied()
+    random.choice(fit)
 }
 
 fn joined(lines: &[String]) -> String {
@@ -162,7 +162,7 @@ mod tests {
     #[test]
     fn each_habit_brings_its_token_once_and_takes_no_other() {
         for seed in 0..200 {
-            let random = &mut Random::new(seed);
+            let random = &mut Rng::with_seed(seed);
             for text in [
                 with_line(TEXT, "new-0001", random),
                 reworded(TEXT, "new-0001", random),
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn a_line_is_ticked_and_reworded() {
-        let text = reworded("# List\n- [ ] written by sed-0001\n", "reword-0001", &mut Random::new(1));
+        let text = reworded("# List\n- [ ] written by sed-0001\n", "reword-0001", &mut Rng::with_seed(1));
         check(
             &text,
             expect![[r"

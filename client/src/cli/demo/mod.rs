@@ -20,7 +20,6 @@ mod frame;
 mod habits;
 mod latency;
 mod load;
-mod random;
 mod rollback;
 mod script;
 mod steps;

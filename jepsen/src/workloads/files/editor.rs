@@ -10,10 +10,11 @@ use std::collections::BTreeSet;
 use std::fs::{File, OpenOptions};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use rand::RngExt;
 use serde_json::{Map, Value, json};
 
@@ -51,7 +52,7 @@ impl Place {
         let _turn = self.turn();
         let path = self.root.join(plan);
         let mut text = std::fs::read_to_string(&path)?;
-        let gone = self.gone.lock().unwrap_or_else(PoisonError::into_inner);
+        let gone = self.gone.lock();
         let back: Vec<String> = text::tokens(&text)
             .into_iter()
             .map(str::to_owned)
@@ -67,7 +68,7 @@ impl Place {
     }
 
     pub(super) fn turn(&self) -> MutexGuard<'_, ()> {
-        self.turn.lock().unwrap_or_else(PoisonError::into_inner)
+        self.turn.lock()
     }
 }
 
@@ -306,7 +307,7 @@ impl Editor {
             saved = write(&path, text, way);
         }
         {
-            let mut gone = self.place.gone.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut gone = self.place.gone.lock();
             for token in adds {
                 gone.remove(&(file.clone(), token.clone()));
             }

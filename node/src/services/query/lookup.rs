@@ -12,10 +12,10 @@ use zyflow_api::convert::record_id;
 use zyflow_api::v1::lookup_server::Lookup;
 use zyflow_api::v1::{LookupRequest, LookupResponse, QueryResponse, lookup_response, query_response};
 use zyflow_machine::id::ClusterTime;
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::TablesView;
 
 use super::{QueryService, Reader};
-use crate::cluster::wall_clock_ms;
 use crate::metrics::Metrics;
 use crate::rights::{Asker, asker};
 

@@ -17,10 +17,10 @@ use zyflow_api::v1::query_request::Query;
 use zyflow_api::v1::{self, ErrorCode, query_response};
 use zyflow_api::{ApiError, MESSAGE_BYTES_MAX};
 use zyflow_machine::id::ClusterTime;
+use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::{Tables, TablesView};
 
 use super::Reader;
-use crate::cluster::wall_clock_ms;
 use crate::rights::allowed::Sight;
 use crate::services::moment::view_at;
 use crate::services::tables_error;

@@ -147,15 +147,10 @@ fn frozen_records_open_and_seal_again_to_the_same_bytes() {
         (Purpose::NodeKey, "node-key", include_str!("../../tests/fixtures/envelope-v1-node-key.hex")),
     ];
     for (purpose, name, frozen) in fixtures {
-        let frozen: Vec<u8> = frozen
-            .trim()
-            .as_bytes()
-            .chunks(2)
-            .flat_map(|pair| hex::decode::<1>(str::from_utf8(pair).unwrap()).unwrap())
-            .collect();
+        let frozen: Vec<u8> = frozen.trim().as_bytes().chunks(2).flat_map(|pair| hex::decode(pair).unwrap()).collect();
         let opened = open(&ring, purpose, &lineage, &frozen).unwrap();
         assert_eq!(opened.plaintext, format!("- [x] 1.1 A frozen {name}\n").as_bytes());
-        assert_eq!(hex::encode(&opened.entry_id), "018f4e2a7b3c7def8123456789abcdef");
+        assert_eq!(hex::encode(opened.entry_id), "018f4e2a7b3c7def8123456789abcdef");
         let parsed = Envelope::parse(&frozen).unwrap();
         let again = seal_with(&ring, purpose, &lineage, parsed.entry_id, &opened.plaintext, parsed.salt, *parsed.nonce);
         assert_eq!(again, frozen, "{name}");

@@ -19,7 +19,7 @@ use crate::private_file::{self, PrivateFileError};
 use crate::tls::{SERVER_NAME, TlsError, certificates};
 
 /// A certificate is good from this long ago, for clocks that are behind.
-const BACKDATED: Duration = Duration::from_hours(1);
+pub(super) const BACKDATED: Duration = Duration::from_hours(1);
 
 /// From end to end.
 const LIFE: Duration = Duration::from_hours(24 * CERTIFICATE_DAYS).saturating_add(BACKDATED);
@@ -151,19 +151,7 @@ impl Authority {
         life: Duration,
     ) -> Result<String, AuthorityError> {
         let refused = |error: rcgen::Error| AuthorityError::Request(error.to_string());
-        let clock = |problem: String| AuthorityError::Request(format!("this machine's clock: {problem}"));
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_err(|error| clock(error.to_string()))?;
-        let time = |since: Duration| -> Result<_, AuthorityError> {
-            let seconds = i64::try_from(since.as_secs()).map_err(|error| clock(error.to_string()))?;
-            Ok(ASN1Time::from_timestamp(seconds).map_err(|error| clock(error.to_string()))?.to_datetime())
-        };
-        let mut params = CertificateParams::default();
-        // A short life isn't spent before it begins.
-        let from = now.saturating_sub(BACKDATED.min(life / 10));
-        params.not_before = time(from)?;
-        params.not_after = time(from + life)?;
-        params.distinguished_name = DistinguishedName::new();
-        params.distinguished_name.push(DnType::CommonName, common_name);
+        let mut params = parameters(common_name, life)?;
         params.subject_alt_names = vec![SanType::URI(identity.to_string().try_into().map_err(refused)?)];
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
@@ -176,6 +164,32 @@ impl Authority {
         let request = CertificateSigningRequestParams { params, ..request.0 };
         Ok(request.signed_by(&self.issuer).map_err(refused)?.pem())
     }
+}
+
+/// The certificate of a new CA, in PEM.
+pub(super) fn self_signed(key: &NodeKey, cluster: &str, life: Duration) -> Result<String, AuthorityError> {
+    let mut params = parameters(&format!("{cluster} CA"), life)?;
+    params.is_ca = IsCa::Ca(rcgen::BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
+    Ok(params.self_signed(&key.0).map_err(|error| AuthorityError::Request(error.to_string()))?.pem())
+}
+
+/// The subject and validity of a new certificate.
+fn parameters(common_name: &str, life: Duration) -> Result<CertificateParams, AuthorityError> {
+    let clock = |problem: String| AuthorityError::Request(format!("this machine's clock: {problem}"));
+    let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).map_err(|error| clock(error.to_string()))?;
+    let time = |since: Duration| -> Result<_, AuthorityError> {
+        let seconds = i64::try_from(since.as_secs()).map_err(|error| clock(error.to_string()))?;
+        Ok(ASN1Time::from_timestamp(seconds).map_err(|error| clock(error.to_string()))?.to_datetime())
+    };
+    let mut params = CertificateParams::default();
+    // A short life isn't spent before it begins.
+    let from = now.saturating_sub(BACKDATED.min(life / 10));
+    params.not_before = time(from)?;
+    params.not_after = time(from + life)?;
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, common_name);
+    Ok(params)
 }
 
 /// SHA-256 of a certificate.

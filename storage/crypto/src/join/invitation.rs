@@ -10,10 +10,10 @@
 use std::fmt;
 use std::str::FromStr;
 
+use hex::FromHex;
 use zeroize::Zeroizing;
 
 use super::token::{SecretHash, TokenError, checksum};
-use crate::hex;
 use crate::holder::is_persons;
 use crate::random::{self, RandomError};
 
@@ -60,14 +60,14 @@ impl Invitation {
 
     fn without_checksum(&self) -> Zeroizing<String> {
         let secret = Zeroizing::new(hex::encode(&self.secret[..]));
-        Zeroizing::new(format!("{PREFIX}_{}_{}_{}", self.name, *secret, hex::encode(&self.ca)))
+        Zeroizing::new(format!("{PREFIX}_{}_{}_{}", self.name, *secret, hex::encode(self.ca)))
     }
 }
 
 impl fmt::Display for Invitation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = self.without_checksum();
-        write!(f, "{}_{}@{}", *text, hex::encode(&checksum(&text, &self.address)), self.address)
+        write!(f, "{}_{}@{}", *text, hex::encode(checksum(&text, &self.address)), self.address)
     }
 }
 
@@ -90,11 +90,11 @@ impl FromStr for Invitation {
         let [sum, ca, secret, name] = parts[..] else { return Err(TokenError("it doesn't have its five parts")) };
         let invitation = Self {
             name: Some(name).filter(|name| is_persons(name)).ok_or(TokenError("its name is none"))?.to_owned(),
-            ca: hex::decode(ca).ok_or(TokenError("the CA's hash isn't 64 digits"))?,
+            ca: FromHex::from_hex(ca).map_err(|_| TokenError("the CA's hash isn't 64 digits"))?,
             address: address.to_owned(),
-            secret: Zeroizing::new(hex::decode(secret).ok_or(TokenError("its secret isn't 32 digits"))?),
+            secret: Zeroizing::new(FromHex::from_hex(secret).map_err(|_| TokenError("its secret isn't 32 digits"))?),
         };
-        let is_whole = hex::decode(sum) == Some(checksum(&invitation.without_checksum(), address));
+        let is_whole = FromHex::from_hex(sum).ok() == Some(checksum(&invitation.without_checksum(), address));
         if is_whole { Ok(invitation) } else { Err(TokenError("a character is wrong or missing")) }
     }
 }

@@ -9,10 +9,10 @@
 use std::fmt;
 use std::str::FromStr;
 
+use hex::FromHex;
 use subtle::ConstantTimeEq;
 use zeroize::Zeroizing;
 
-use crate::hex;
 use crate::identity::Role;
 use crate::random::{self, RandomError};
 
@@ -86,7 +86,7 @@ impl JoinToken {
 impl fmt::Display for JoinToken {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let text = self.without_checksum();
-        write!(f, "{}_{}@{}", *text, hex::encode(&checksum(&text, &self.address)), self.address)
+        write!(f, "{}_{}@{}", *text, hex::encode(checksum(&text, &self.address)), self.address)
     }
 }
 
@@ -110,11 +110,11 @@ impl FromStr for JoinToken {
         let token = Self {
             role: role.ok_or(TokenError("its role is neither learner nor voter"))?,
             node_id: node_id.parse().ok().filter(|id| *id > 0).ok_or(TokenError("its id is no number from 1 up"))?,
-            ca: hex::decode(ca).ok_or(TokenError("the CA's hash isn't 64 digits"))?,
+            ca: FromHex::from_hex(ca).map_err(|_| TokenError("the CA's hash isn't 64 digits"))?,
             address: address.to_owned(),
-            secret: Zeroizing::new(hex::decode(secret).ok_or(TokenError("its secret isn't 32 digits"))?),
+            secret: Zeroizing::new(FromHex::from_hex(secret).map_err(|_| TokenError("its secret isn't 32 digits"))?),
         };
-        let is_whole = hex::decode(sum) == Some(checksum(&token.without_checksum(), address));
+        let is_whole = FromHex::from_hex(sum).ok() == Some(checksum(&token.without_checksum(), address));
         if is_whole { Ok(token) } else { Err(TokenError("a character is wrong or missing")) }
     }
 }
@@ -137,13 +137,13 @@ impl SecretHash {
     /// As it was stored.
     #[must_use]
     pub fn from_hex(text: &str) -> Option<Self> {
-        hex::decode(text).map(Self)
+        FromHex::from_hex(text).ok().map(Self)
     }
 
     /// To be stored.
     #[must_use]
     pub fn to_hex(self) -> String {
-        hex::encode(&self.0)
+        hex::encode(self.0)
     }
 }
 

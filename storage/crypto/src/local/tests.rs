@@ -168,7 +168,7 @@ fn a_frozen_record_opens() {
         .trim()
         .as_bytes()
         .chunks(2)
-        .flat_map(|pair| crate::hex::decode::<1>(str::from_utf8(pair).unwrap()).unwrap())
+        .flat_map(|pair| hex::decode(pair).unwrap())
         .collect();
     let mut secret = [0; KEY_BYTES];
     for (byte, value) in secret.iter_mut().zip(0..) {

@@ -9,10 +9,11 @@
 //! has no text in clear on its disk, and says of no script how much that is. So what the node takes for other things meanwhile counts too:
 //! the node is what has to live. Where the system doesn't tell (it isn't Linux), memory isn't bounded.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use rusqlite::Connection;
 
 use super::rests::Rests;
@@ -73,13 +74,13 @@ impl Bounds {
 
     /// The script rests between its steps as `rests` say.
     pub(super) fn resting(self, rests: Option<Rests>) -> Self {
-        self.0.state.lock().unwrap_or_else(PoisonError::into_inner).rests = rests;
+        self.0.state.lock().rests = rests;
         self
     }
 
     /// What the process has now is no longer the script's: its tables are counted as they are filled.
     pub(super) fn measure(&self) {
-        let mut state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.state.lock();
         state.before = resident_bytes().unwrap_or(u64::MAX);
     }
 
@@ -100,7 +101,7 @@ impl Bounds {
     }
 
     fn check_by(&self, look: impl FnOnce(&Shared, Instant, &mut State) -> Option<Over>) -> Result<(), SqlError> {
-        let mut state = self.0.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.state.lock();
         if state.over.is_none() {
             let over = look(&self.0, Instant::now(), &mut state);
             state.over = over;

@@ -1,8 +1,9 @@
 //! What a statement may do: read what is documented, write through the triggers, nothing else.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rusqlite::Connection;
 use rusqlite::hooks::{AuthAction, AuthContext, Authorization};
 
@@ -94,19 +95,19 @@ impl Guard {
     }
 
     pub(super) fn take(&self) -> Touched {
-        std::mem::take(&mut *self.touched.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.touched.lock())
     }
 
     /// Another statement begins.
     pub(super) fn begin(&self) {
-        self.touched.lock().unwrap_or_else(PoisonError::into_inner).selects = 0;
+        self.touched.lock().selects = 0;
     }
 
     fn judge(&self, context: &AuthContext<'_>) -> Authorization {
         if self.bounds.check().is_err() {
             return Authorization::Deny;
         }
-        let mut touched = self.touched.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut touched = self.touched.lock();
         let by_trigger = context.accessor.is_some_and(|accessor| TRIGGERS.contains(&accessor));
         let refusal = touched.refusal(context, by_trigger);
         match refusal {
