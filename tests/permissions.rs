@@ -12,7 +12,7 @@ use anyhow::{Context, ensure};
 use caller::{Caller, Certificates, Refusal};
 use zyflow_api::v1::propose_request::{self as propose, Body};
 use zyflow_api::v1::{self, Role};
-use zyflow_node::rights::calls::CALLS;
+use zyflow_node::auth::calls::CALLS;
 use zyflow_tests::{Harness, Said, check, until, zyflow};
 
 /// The columns of the table, as they are called there, and who stands for them.

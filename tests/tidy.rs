@@ -144,6 +144,26 @@ fn libraries_are_named_only_where_the_map_says() {
 }
 
 #[test]
+fn the_modules_of_the_node_import_only_from_lower_layers() {
+    let front_page = read("node/src/lib.rs");
+    let layers: Vec<&str> =
+        front_page.lines().filter_map(|line| line.strip_prefix("//! |")?.split('`').nth(1)).collect();
+    let mut violations = Vec::new();
+    for (file, text) in sources() {
+        let module = file.strip_prefix("node/src/").and_then(|path| path.split(['/', '.']).next());
+        let Some(module) = module.filter(|module| !["lib", "main"].contains(module)) else { continue };
+        let allowed: Vec<_> = layers.iter().skip_while(|layer| **layer != module).collect();
+        let code = text.lines().filter_map(|line| line.split("//").next());
+        for path in code.flat_map(|line| line.split("crate::").skip(1)) {
+            if !allowed.iter().any(|layer| path.starts_with(**layer)) {
+                violations.push(format!("{file} imports {path}"));
+            }
+        }
+    }
+    assert_none("node/src/lib.rs lists the layers", &violations);
+}
+
+#[test]
 fn files_say_what_they_are_for() {
     let mut violations = Vec::new();
     for (file, text) in sources() {

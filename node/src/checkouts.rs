@@ -4,8 +4,12 @@
 //! `owners.json`, since the release before rights refuses a list with a field that it doesn't know. Of a folder that was bound before nobody knows
 //! whose it is: it has the node's rights.
 //!
-//! What is bound stays bound, whatever the configuration says later of [`crate::roots`]. But a folder that somebody without an administrator's
+//! What is bound stays bound, whatever the configuration says later of [`crate::checkouts::roots`]. But a folder that somebody without an administrator's
 //! certificate bound is bound for where it lies: where its path has come to lead elsewhere, out of the roots, its engine doesn't start.
+
+pub mod cluster;
+pub(crate) mod recent_changes;
+pub mod roots;
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -24,10 +28,9 @@ use zyflow_machine::id::Revision;
 use zyflow_machine::signature::of_checkout;
 pub use zyflow_stdx::error_chain;
 
-use crate::cluster::NodeCluster;
-use crate::forget::Left;
-use crate::rights::Asker;
-use crate::roots::Roots;
+use crate::auth::Asker;
+use crate::checkouts::cluster::NodeCluster;
+use crate::checkouts::roots::Roots;
 
 /// How the folder of state is called of a checkout that must stay below the roots, and of any other. It is in the name because the release before
 /// the roots, which an upgrade may go back to, refuses a list with a field that it doesn't know.
@@ -142,7 +145,7 @@ pub async fn add(
 }
 
 /// Which checkouts still remember what was forgotten by a revision, and why. What was remembered for those that are removed is deleted.
-pub(crate) async fn still_remembering(checkouts: &Checkouts, by: Revision) -> Left {
+pub(crate) async fn still_remembering(checkouts: &Checkouts, by: Revision) -> BTreeMap<PathBuf, String> {
     let left = |(binding, status): (Binding, CheckoutStatus)| {
         let reason =
             status.stopped.or(status.paused).or(status.remembers).unwrap_or_else(|| "it is looked at".to_owned());

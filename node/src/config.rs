@@ -208,7 +208,7 @@ pub enum NotifyEvent {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Checkouts {
-    /// Below these everybody with a certificate binds folders, elsewhere an administrator does. `None` = as [`crate::roots`] says.
+    /// Below these everybody with a certificate binds folders, elsewhere an administrator does. `None` = as [`crate::checkouts::roots`] says.
     pub roots: Option<Vec<PathBuf>>,
 }
 

@@ -1,43 +1,45 @@
-//! `zyflowd`: one node of a ZyFlow cluster, where it touches the world.
+//! `zyflowd`: one node of a ZyFlow cluster.
 //!
-//! [`config`] is read once, [`run`] wires everything and stops it again. [`services`] translate between the wire and the
-//! handles of consensus and tables; [`checkouts`] keeps the working copies on this machine, each of which sees the cluster
-//! through a [`cluster::NodeCluster`]; [`rights`] says who may do what, [`roots`] which folders everybody may bind. [`cache`] keeps answers. `feeds` tells workstations what happens in their projects. [`webhook`] tells a webhook of conflicts, mentions and claims, `console` connects the web console, [`audit`] compares
-//! digests with the other nodes. [`backup`] verifies and restores backups while no node runs. [`http`], [`metrics`], `traces` and [`telemetry`] show how it is doing. A [`breaker`] stands before each outside service.
+//! Each module imports only from those below it in this table, which `tests/tidy.rs` checks.
 //!
-//! Nothing is decided here: not the order of changes (raft), not what a command does (machine), not what an edit means (spec).
+//! | module | responsibility |
+//! |---|---|
+//! | [`server`] | the commands of the program; starts and stops all other parts |
+//! | [`grpc`] | the services of the API |
+//! | [`http`] | the HTTP ports: probes, and the connection to `zyflow-web` |
+//! | [`jobs`] | audit, retention, upgrade, forgetting and the webhook |
+//! | [`checkouts`] | the checkouts on this machine |
+//! | [`reads`] | the response cache, event feeds and replays |
+//! | [`auth`] | identifies callers and checks their permissions |
+//! | [`pki`] | certificates, join tokens, invitations and data keys |
+//! | [`telemetry`] | logs, metrics and traces |
+//! | [`transport`] | incoming streams, scheduling of calls, and calls to outside services |
+//! | [`config`] | the configuration file |
+//! | `api_error` | errors as clients receive them |
+//! | `test_node` | a single-node cluster for tests |
+//!
+//! `zyflow-raft` orders commands, `zyflow-machine` applies them, and `zyflow-spec` interprets task files.
 
-pub mod audit;
-pub mod backup;
-pub mod breaker;
-pub mod cache;
-pub mod certificates;
-pub mod check;
+mod api_error;
+pub mod auth;
 pub mod checkouts;
-pub mod cluster;
 pub mod config;
-mod console;
-mod feeds;
-pub mod forget;
+pub mod grpc;
 pub mod http;
-mod http_client;
-mod invitations;
-pub mod joining;
-pub mod keys;
-#[cfg(test)]
-mod lone;
-pub mod metrics;
-pub mod options;
-mod replay;
-mod retention;
-pub mod rights;
-pub mod roots;
-pub mod run;
-pub mod services;
-pub mod stream;
+pub mod jobs;
+pub mod pki;
+pub mod reads;
+pub mod server;
 pub mod telemetry;
-mod touched;
-mod traces;
-mod turns;
-pub mod upgrade;
-pub mod webhook;
+#[cfg(test)]
+mod test_node;
+pub mod transport;
+
+// The released paths.
+#[doc(hidden)]
+pub use {
+    auth as rights, checkouts::cluster, checkouts::roots, grpc as services, jobs::audit, jobs::forget, jobs::upgrade,
+    jobs::webhook, pki::certificates, pki::data_keys as keys, pki::join_tokens as joining, reads::cache,
+    server::backup, server::check, server::options, server::run, telemetry::metrics, transport::breaker,
+    transport::stream,
+};

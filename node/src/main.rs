@@ -7,7 +7,7 @@ use clap::Parser;
 #[cfg(feature = "planted")]
 use zyflow_machine::planted::Bug;
 use zyflow_node::config::Config;
-use zyflow_node::options::{Args, Command, Options};
+use zyflow_node::server::options::{Args, Command, Options};
 use zyflow_node::{backup, check, run, telemetry};
 use zyflow_stdx::error_chain;
 

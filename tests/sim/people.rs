@@ -14,8 +14,8 @@ use zyflow_checkout::team::{self, Team};
 use zyflow_machine::command::{Author, Command};
 use zyflow_machine::outcome::Outcome;
 use zyflow_machine::record::{Conflict, Record};
-use zyflow_node::cluster::NodeCluster;
-use zyflow_node::rights::Rights;
+use zyflow_node::auth::Rights;
+use zyflow_node::checkouts::cluster::NodeCluster;
 use zyflow_raft::ProposeError;
 
 use crate::client::Ledger;

@@ -14,9 +14,11 @@ pub fn write(folder: &Path) -> anyhow::Result<()> {
     for folder in [&manual, &completions] {
         std::fs::create_dir_all(folder)?;
     }
-    for mut program in
-        [zyflow_client::cli::Cli::command(), zyflow_node::options::Args::command(), zyflow_jepsen::cli::command()]
-    {
+    for mut program in [
+        zyflow_client::cli::Cli::command(),
+        zyflow_node::server::options::Args::command(),
+        zyflow_jepsen::cli::command(),
+    ] {
         clap_mangen::generate_to(program.clone(), &manual)?;
         for shell in [Shell::Bash, Shell::Zsh, Shell::Fish] {
             let name = program.get_name().to_owned();

@@ -20,7 +20,7 @@ use tokio_rustls::rustls::{ServerConfig, crypto::aws_lc_rs};
 use tower::ServiceExt;
 use tracing::{debug, warn};
 
-use crate::stream::Io;
+use crate::transport::stream::Io;
 
 /// Connections at once: six for each browser that gets events, and as many for programs. Further ones wait.
 const CONNECTIONS_MAX: usize = 2_048;

@@ -22,8 +22,8 @@ use zyflow_api::v1::{self, ErrorCode};
 use zyflow_crypto::join::{JoinToken, NodeKey};
 use zyflow_crypto::{Role, connect_unknown};
 use zyflow_node::config::Join;
-use zyflow_node::joining::Joining;
-use zyflow_node::services::join::{JoinService, Patience, serve};
+use zyflow_node::grpc::join::{JoinService, Patience, serve};
+use zyflow_node::pki::join_tokens::Joining;
 use zyflow_raft::{MembershipError, NodeInfo};
 
 use super::support::{CLUSTER, LINEAGE, Node, soon};

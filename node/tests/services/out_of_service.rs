@@ -7,9 +7,9 @@ use zyflow_api::v1::{ErrorCode, ReadBackupRequest};
 use zyflow_checkout::{Cluster, ClusterError};
 use zyflow_crypto::Role;
 use zyflow_machine::command::{Author, Body, Command};
-use zyflow_node::cluster::NodeCluster;
-use zyflow_node::rights::{Asker, Rights};
-use zyflow_node::services::backup::{About, BackupService};
+use zyflow_node::auth::{Asker, Rights};
+use zyflow_node::checkouts::cluster::NodeCluster;
+use zyflow_node::grpc::backup::{About, BackupService};
 use zyflow_raft::Consistency;
 
 use super::support::{LINEAGE, Node, soon};

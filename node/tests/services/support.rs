@@ -18,7 +18,7 @@ use zyflow_crypto::{
     Acceptor, Connector, KeyRing, KeyStore, Lineage, LocalKey, TlsFiles, TlsMaterial, create_key_file, load_key_file,
 };
 use zyflow_node::config::{self, Config};
-use zyflow_node::keys::Keys;
+use zyflow_node::pki::data_keys::Keys;
 use zyflow_raft::{Consensus, ConsensusConfig, Consistency, NodeInfo};
 use zyflow_storage::layout::Layout;
 use zyflow_storage::log::{Identity, LogConfig, LogStore};

@@ -30,7 +30,7 @@ pub fn tell() -> anyhow::Result<()> {
         ("a tick", Fact::BlockMarked { mark: "x".to_owned(), status: Some(Status::Done) }),
         ("a note", Fact::TaskSet { fields: vec![TaskField::Note(NOTE.to_owned())], mark: None }),
     ];
-    let now = zyflow_node::cluster::wall_clock_ms();
+    let now = zyflow_node::checkouts::cluster::wall_clock_ms();
     let by = Provenance {
         author: Author { name: "editor".to_owned(), clock_ms: now },
         time: ClusterTime(now),

@@ -1,0 +1,19 @@
+//! The gRPC services of `zyflow.v1`. Each converts requests and responses, and delegates the work.
+
+pub mod admin;
+pub mod auth;
+pub mod backup;
+mod codec;
+mod export;
+pub mod join;
+mod keys;
+mod members;
+pub(crate) mod moment;
+pub mod propose;
+pub mod query;
+pub mod replay;
+mod sql;
+pub(crate) mod sync;
+mod upgrade;
+pub mod watch;
+pub mod wire;
