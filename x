@@ -243,7 +243,7 @@ run_tests() (
   export ZYFLOW_SKIP_LOG NEXTEST_TEST_THREADS="${NEXTEST_TEST_THREADS:-$(($(nproc) * 2))}"
   cargo nextest run --workspace --color never "$@" 2>&1 | "$CARGO_TARGET_DIR/debug/test-report"
 )
-doctests() { cargo test --workspace --doc --quiet "$@"; }
+doctests() { ZYFLOW_PROGRAMS="$CARGO_TARGET_DIR/debug" cargo test --workspace --doc --quiet "$@"; }
 cmd_test() {
   local args=() run=run_tests
   while [ $# -gt 0 ]; do

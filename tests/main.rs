@@ -1,6 +1,7 @@
 //! The integration tests of this crate, in one binary: each further binary would be compiled and linked separately.
 
 mod agent;
+mod atomicity;
 mod backup;
 mod certificates;
 mod claims;

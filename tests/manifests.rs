@@ -13,6 +13,31 @@ fn packages() -> anyhow::Result<Vec<Package>> {
     Ok(MetadataCommand::new().current_dir(root()).no_deps().exec()?.packages)
 }
 
+/// The packages that Cargo builds for a selection, each with its features.
+fn resolve(selection: &str) -> anyhow::Result<BTreeSet<String>> {
+    let mut cargo = Command::new(std::env::var_os("CARGO").context("cargo sets it")?);
+    cargo.current_dir(root()).args(["tree", "--frozen", "--color=never", "--prefix=none", "--format={p} {f}"]);
+    let tree = said(&cargo.args(selection.split(' ')).output()?)?;
+    check(&tree, 0, &["tokio"]);
+    Ok(tree.out.lines().map(|line| line.replace(" (*)", "")).collect())
+}
+
+#[test]
+fn the_sdk_is_small_and_the_node_does_not_contain_the_command_line() -> anyhow::Result<()> {
+    for (selection, packages_max, banned) in [
+        ("-p zyflow-sdk", 220, ["rusqlite ", "clap ", "object_store "]),
+        ("-p zyflow-client --no-default-features", 220, ["rusqlite ", "clap ", "object_store "]),
+        ("-p zyflow-node", usize::MAX, ["zyflow-cli", "zyflow-admin ", "zyflow-agent "]),
+    ] {
+        let lines = resolve(&format!("{selection} --edges=normal,build"))?;
+        let packages: BTreeSet<Vec<_>> = lines.iter().map(|line| line.split(' ').take(2).collect()).collect();
+        assert!(packages.len() <= packages_max, "{selection} builds {} packages", packages.len());
+        let is_banned = |line: &&String| banned.iter().any(|name| line.starts_with(name));
+        assert_none(selection, &lines.iter().filter(is_banned).cloned().collect::<Vec<_>>());
+    }
+    Ok(())
+}
+
 #[test]
 fn every_test_file_is_in_its_crates_one_test_binary() -> anyhow::Result<()> {
     let (files, mut violations) = (files(), Vec::new());
@@ -52,16 +77,10 @@ fn targets_that_are_not_tested_have_no_tests() -> anyhow::Result<()> {
 
 #[test]
 fn the_programs_and_the_tests_use_the_same_features_of_dependencies() -> anyhow::Result<()> {
-    let resolve = |selection: &str| -> anyhow::Result<BTreeSet<String>> {
-        let mut cargo = Command::new(std::env::var_os("CARGO").context("cargo sets it")?);
-        cargo.current_dir(root()).args(["tree", "--frozen", "--color=never", "--prefix=none", "--format={p} {f}"]);
-        let tree = said(&cargo.args(selection.split(' ')).output()?)?;
-        check(&tree, 0, &["tokio"]);
-        Ok(tree.out.lines().filter(|line| !line.starts_with("zyflow-")).map(|line| line.replace(" (*)", "")).collect())
-    };
     let programs = resolve("-p zyflow-node -p zyflow-client -p zyflow-features --edges=normal,no-proc-macro")?;
     let tests = resolve("--workspace --edges=normal,dev,no-proc-macro")?;
-    let built_twice: Vec<_> = programs.difference(&tests).cloned().collect();
+    let built_twice: Vec<_> =
+        programs.difference(&tests).filter(|line| !line.starts_with("zyflow-")).cloned().collect();
     assert_none("add the test library that changes these features to tests/features/Cargo.toml", &built_twice);
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! What operators rely on, on real nodes: metrics, traces, breakers, parts that hang, the modes of a checkout, and the former HTTP interface.
 
-mod former;
 mod hangs;
 mod isolation;
+mod legacy_api;
 mod metrics;
 mod modes;
 mod services;
@@ -18,14 +18,14 @@ use zyflow_tests::{Harness, WITHIN, text, until};
 const LOGIN: &str = "openspec/changes/add-login/tasks.md";
 
 /// A cluster with rights whose checkouts all have the demo's change.
-async fn start(nodes: u64) -> anyhow::Result<Harness> {
+pub async fn start(nodes: u64) -> anyhow::Result<Harness> {
     let harness = Harness::start(nodes).await?;
     until("a cluster with rights", || harness.json(&["auth", "grant", "dev", "admin"]).is_ok()).await?;
     Ok(harness)
 }
 
 /// `HOST:PORT` of the first node's HTTP port.
-fn http(harness: &Harness) -> anyhow::Result<String> {
+pub fn http(harness: &Harness) -> anyhow::Result<String> {
     Ok(format!("127.0.0.1:{}", harness.cluster.layout().ports(1).context("a node")?.http))
 }
 

@@ -20,13 +20,13 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle as Runtime;
 use zyflow_checkout::{CheckoutStatus, Cluster, Config, StateSeal, Timing, WritePolicy};
-use zyflow_checkouts::answers::Wishes;
-use zyflow_checkouts::list::{Binding, List};
-use zyflow_checkouts::{CheckoutsError, Home, ask_disk, folder_at};
 use zyflow_crypto::Role;
 use zyflow_machine::id::Revision;
 use zyflow_machine::signature::of_checkout;
 pub use zyflow_stdx::error_chain;
+use zyflow_supervisor::answers::Wishes;
+use zyflow_supervisor::list::{Binding, List};
+use zyflow_supervisor::{CheckoutsError, Home, ask_disk, folder_at};
 
 use crate::auth::Asker;
 use crate::checkouts::cluster::NodeCluster;
@@ -41,7 +41,7 @@ const STATE_ANYWHERE: &str = "checkout-";
 const OWNERS: &str = "owners.json";
 
 /// All checkouts of a node.
-pub type Checkouts = zyflow_checkouts::Checkouts<NodeHome>;
+pub type Checkouts = zyflow_supervisor::Checkouts<NodeHome>;
 
 /// Where a caller may bind folders.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

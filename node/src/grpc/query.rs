@@ -245,6 +245,7 @@ impl Reader<'_> {
     fn tasks(&self, filter: v1::TaskFilter) -> Result<v1::TaskList, ApiError> {
         let asked = usize::try_from(filter.limit).unwrap_or(TASKS_MAX);
         let limit = if asked == 0 { TASKS_MAX } else { asked.min(TASKS_MAX) };
+        let skip = usize::try_from(filter.skip).unwrap_or(usize::MAX);
         let status = filter.status.map(|_| filter.status().try_into());
         let status: Option<MachineStatus> =
             status.transpose().map_err(|_| ApiError::new(ErrorCode::Invalid, "the filter's status is unknown"))?;
@@ -257,9 +258,10 @@ impl Reader<'_> {
             text: filter.text,
             search: filter.search,
             ready_at: filter.ready.then_some(self.now),
-            limit: Some(limit + 1),
+            limit: Some(skip.saturating_add(limit + 1)),
         };
         let mut found = self.view.tasks(&filter).map_err(|error| tables_error(&error))?;
+        found.drain(..skip.min(found.len()));
         let is_truncated = found.len() > limit;
         found.truncate(limit);
         let mut names = BTreeMap::new();

@@ -3,7 +3,7 @@
 //!
 //! A watch begins where everything that was acknowledged before the call is known, so one that goes on from another node
 //! never begins behind it. Where the newest so many events begin is looked for after that, while the caller listens: in a long history
-//! it takes as long as it takes. Not here: reconnecting (`zyflow_client::watch`).
+//! it takes as long as it takes. Not here: reconnecting (`zyflow_sdk::watch`).
 
 mod follower;
 mod pieces;

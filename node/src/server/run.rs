@@ -24,7 +24,6 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Server;
 use tower::layer::layer_fn;
 use tracing::{error, info, warn};
-use zyflow_checkouts::LocalSeal;
 use zyflow_crypto::{AccessToken, TlsError, TlsMaterial, Validity};
 use zyflow_machine::record::Role;
 use zyflow_raft::{Consensus, ConsensusConfig, Timings};
@@ -32,6 +31,7 @@ use zyflow_stdx::error_chain;
 use zyflow_storage::layout::Layout;
 use zyflow_storage::log::LogHandle;
 use zyflow_storage::tables::Tables;
+use zyflow_supervisor::LocalSeal;
 
 use crate::auth::calls::Guarded;
 use crate::auth::{Asker, Rights, Scope, door};

@@ -2,7 +2,7 @@
 
 use axum::Json;
 use axum::extract::Path;
-use zyflow_client::cli::Rows;
+use zyflow_commands::Rows;
 
 use crate::refusal::Refusal;
 use crate::visitor::Visitor;

@@ -12,7 +12,7 @@ use axum::response::{IntoResponse, Sse};
 use futures::stream::unfold;
 use serde::Serialize;
 use tokio::time::{Instant, timeout_at};
-use zyflow_client::watch::{Begin, News, Watch, WatchEvent, WatchFilter};
+use zyflow_sdk::watch::{Begin, News, Watch, WatchEvent, WatchFilter};
 
 use crate::Web;
 use crate::refusal::Refusal;

@@ -13,8 +13,8 @@ use axum::middleware::Next;
 use axum::response::Response;
 use reqwest::Url;
 use tokio::time::timeout;
-use zyflow_client::Code;
-use zyflow_client::url::is_loopback;
+use zyflow_sdk::Code;
+use zyflow_sdk::url::is_loopback;
 
 use crate::refusal::Refusal;
 use crate::visitor::identify;

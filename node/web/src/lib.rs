@@ -1,16 +1,16 @@
 //! What a node serves to browsers and to programs that speak HTTP: the console, MCP, and the calls of ZyFlow until 0.6.
 //!
 //! ```text
-//!   request ─▶ guard: host, origin ─▶ visitor: cookie or token ─▶ a command of `zyflow` ─▶ the node's gRPC services, over a pipe
+//!   request ─▶ guard: host, origin ─▶ visitor: cookie or token ─▶ zyflow-ops ─▶ the node's gRPC services, over a pipe
 //! ```
 //! This crate is a client of the node that it runs in. It sees no tables and decides no rights: each visitor gets a connection that carries their
-//! token, and the services treat it like any other. Any node can answer any request: nothing is kept between them but the "active project" of the former calls.
+//! token, and the services treat it like any other. Any node can answer any request: nothing is kept between them but the "active project" of the legacy routes.
 
 mod assets;
 mod commands;
 mod events;
-mod former;
 mod guard;
+mod legacy_api;
 mod login;
 mod mcp;
 mod nodes;
@@ -29,14 +29,14 @@ use reqwest::Url;
 use tokio::io::DuplexStream;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use zyflow_api::ApiError;
-use zyflow_client::Code;
 use zyflow_crypto::{AccessToken, Connector};
 use zyflow_machine::record::Role;
+use zyflow_sdk::Code;
 
 pub use assets::left_out;
 pub use oidc::Provider;
 use refusal::Refusal;
-pub use zyflow_client::url::private_url;
+pub use zyflow_sdk::url::private_url;
 
 /// How long a session lasts: a working day.
 pub const SESSION_LIFE: Duration = Duration::from_hours(12);
@@ -98,7 +98,7 @@ pub struct Web {
     host: Arc<dyn Host>,
     working: Arc<Semaphore>,
     streams: Arc<Semaphore>,
-    active: former::ActiveProjects,
+    active: legacy_api::ActiveProjects,
 }
 
 impl Web {
@@ -111,7 +111,7 @@ impl Web {
             host: Arc::new(host),
             working: Arc::new(Semaphore::new(WORKING_MAX)),
             streams: Arc::new(Semaphore::new(STREAMS_MAX)),
-            active: former::active_projects(),
+            active: legacy_api::active_projects(),
         }
     }
 
@@ -152,7 +152,7 @@ impl Web {
             .route("/api/events", get(events::stream))
             .route("/api/nodes", get(nodes::list))
             .route("/api/joins", post(nodes::joins))
-            .merge(former::router())
+            .merge(legacy_api::router())
             .route("/mcp", any(mcp::serve))
             .route_layer(DefaultBodyLimit::max(BODY_BYTES_MAX))
             .route_layer(from_fn_with_state((self.clone(), port), guard::check))

@@ -10,10 +10,10 @@ use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tracing::info;
-use zyflow_client::Code;
 use zyflow_crypto::AccessToken;
 use zyflow_crypto::holder::identity_of_person;
 use zyflow_machine::record::Role;
+use zyflow_sdk::Code;
 
 use crate::guard::Site;
 use crate::oidc::{Attempt, Device, Oidc, Polled};

@@ -13,8 +13,8 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tonic::metadata::AsciiMetadataValue;
 use zyflow_api::v1;
-use zyflow_client::read::{Consistency, Read};
-use zyflow_client::{Client, ClientError, Code};
+use zyflow_sdk::read::{Consistency, Read};
+use zyflow_sdk::{Client, ClientError, Code};
 
 use crate::refusal::Refusal;
 use crate::visitor::Visitor;

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use sha2::{Digest, Sha256};
 use tokio::sync::Semaphore;
-use zyflow_client::Code;
-use zyflow_client::url::{failure_of, private_url};
+use zyflow_sdk::Code;
+use zyflow_sdk::url::{failure_of, private_url};
 
 use crate::WITHIN;
 use crate::refusal::Refusal;

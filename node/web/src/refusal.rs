@@ -5,8 +5,8 @@ use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use serde_json::json;
 use zyflow_api::ApiError;
-use zyflow_client::cli::Failure;
-use zyflow_client::{ClientError, Code, Exit};
+use zyflow_sdk::Failure;
+use zyflow_sdk::{ClientError, Code, Exit};
 
 #[derive(Debug)]
 pub(crate) struct Refusal {

@@ -8,8 +8,8 @@ use axum::http::request::Parts;
 use axum::http::{HeaderMap, HeaderName, header};
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::timeout;
-use zyflow_client::cli::Hosted;
-use zyflow_client::{Client, Code};
+use zyflow_commands::Hosted;
+use zyflow_sdk::{Client, Code};
 
 use crate::guard::Site;
 use crate::refusal::Refusal;

@@ -14,11 +14,11 @@ use anyhow::{Context, ensure};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
-use zyflow_checkouts::list::{Binding, List, Policy};
 use zyflow_client::agent::{self, Followed, Places, Standing};
 use zyflow_client::{Client, Profile, Session};
 use zyflow_machine::command::{Body, TaskField};
 use zyflow_machine::id::{RecordId, Revision};
+use zyflow_supervisor::list::{Binding, List, Policy};
 use zyflow_tests::plenty::{accepted, fill_change};
 use zyflow_tests::{Harness, text};
 

@@ -3,11 +3,17 @@
 //! Rust's test harness cannot skip a test at run time: a test that returns early has passed. [`skip`] therefore
 //! writes to a log, and `./x test` pipes the runner's output through `test-report`, which corrects the result.
 
+#[cfg(unix)]
+mod example_cluster;
+
 use std::env;
 use std::fmt::Display;
 use std::fs::File;
 use std::io::Write;
 use std::time::Duration;
+
+#[cfg(unix)]
+pub use example_cluster::ExampleCluster;
 
 /// The variable that names the log of skips. Each line is `BINARY TEST`, a tab, and the reason.
 pub const SKIP_LOG: &str = "ZYFLOW_SKIP_LOG";

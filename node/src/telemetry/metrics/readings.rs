@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use metrics::{IntoF64, counter, describe_counter, describe_gauge, gauge, with_local_recorder};
 use metrics_exporter_prometheus::PrometheusBuilder;
-use zyflow_checkouts::Census;
 use zyflow_crypto::Validity;
 use zyflow_raft::{Counts, Role, Status};
+use zyflow_supervisor::Census;
 
 use crate::transport::breaker::Breaker;
 
@@ -94,7 +94,7 @@ impl Readings {
     }
 
     fn set_checkouts(&self) {
-        const IN_STATE: &str = "zyflow_checkouts_in_state";
+        const IN_STATE: &str = "zyflow_supervisor_in_state";
         describe_gauge!(IN_STATE, "Checkouts of this node that are starting, running, paused, stopped or hung");
         for (state, count) in self.census.by_state() {
             gauge!(IN_STATE, "state" => state).set(size(count));
@@ -137,7 +137,7 @@ impl Readings {
                 self.consensus_delay.as_secs_f64(),
             ),
             ("zyflow_disk_free_bytes", "Free bytes on the log's disk", number(self.disk_free_bytes)),
-            ("zyflow_checkouts", "Checkouts of this node, in whatever state", size(self.census.checkouts())),
+            ("zyflow_supervisor", "Checkouts of this node, in whatever state", size(self.census.checkouts())),
             (
                 "zyflow_files_unsynced",
                 "Files of running checkouts that wait to be sent, to be written, or for a decision",

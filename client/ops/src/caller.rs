@@ -1,0 +1,142 @@
+//! The connection and identity that operations run with, and the commit of their commands.
+
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use zyflow_machine::command::{Body, Expected};
+use zyflow_machine::id::{RecordId, Revision};
+use zyflow_machine::outcome::Outcome;
+use zyflow_sdk::read::{Consistency, Read};
+use zyflow_sdk::{Client, Session};
+
+use crate::outcome::{accepted, explain_stale};
+use crate::{Code, Failure, Id, Result};
+
+/// Who runs an operation, and how.
+#[derive(Debug)]
+pub struct Caller {
+    /// The connection, which determines the caller's permissions.
+    pub client: Client,
+    /// The author of changes, and the default holder of claims.
+    pub name: String,
+    /// How queries read. Writes always start from the newest state.
+    pub read: Read,
+    /// Asks the user before a destructive write; an error cancels the write. `None` asks nothing.
+    pub confirm: Option<fn(&str) -> Result<()>>,
+    /// A session that [`Caller::prepare_write`] is opening.
+    session: Mutex<Option<Arc<Session>>>,
+}
+
+/// A write that the cluster has accepted.
+#[derive(Clone, Debug)]
+pub struct Commit<T = ()> {
+    /// The revision that contains the write.
+    pub revision: Revision,
+    /// The new records.
+    pub created: Vec<RecordId>,
+    /// The operation's result.
+    pub value: T,
+}
+
+impl<T> Commit<T> {
+    /// Replaces the result.
+    pub fn with<U>(self, value: U) -> Commit<U> {
+        Commit { revision: self.revision, created: self.created, value }
+    }
+
+    /// The id of the record that the write was meant to create.
+    pub fn new_id(&self) -> Result<Id> {
+        let missing = || Failure::new(Code::Protocol, "the write succeeded, but the node reported no new id");
+        self.created.first().copied().map(Id).ok_or_else(missing)
+    }
+}
+
+impl Caller {
+    /// A caller that is asked for no confirmation.
+    #[must_use]
+    pub fn new(client: Client, name: String, read: Read) -> Self {
+        Self { client, name, read, confirm: None, session: Mutex::default() }
+    }
+
+    /// The same caller, reading exactly this revision.
+    #[must_use]
+    pub fn at(&self, revision: Revision) -> Self {
+        self.reading(Read { at: Some(revision), ..self.after(revision).read })
+    }
+
+    /// The same caller, reading this revision or a newer one.
+    #[must_use]
+    pub fn after(&self, revision: Revision) -> Self {
+        self.reading(Read { consistency: Consistency::AtLeast(revision), ..self.now() })
+    }
+
+    fn reading(&self, read: Read) -> Self {
+        Self::new(self.client.clone(), self.name.clone(), read)
+    }
+
+    /// How to read the newest state.
+    #[must_use]
+    pub fn now(&self) -> Read {
+        Read { at: None, ..self.read }
+    }
+
+    /// Saves a round trip by opening the next write's session in the background. Call [`Caller::finish`] afterwards.
+    pub fn prepare_write(&self) {
+        let session = self.new_session();
+        *self.session.lock() = Some(Arc::clone(&session));
+        let deadline = tokio::time::Instant::now() + self.read.within;
+        // If this fails, the commit tries again and reports the error.
+        tokio::spawn(async move { drop(session.open(deadline).await) });
+    }
+
+    /// Closes a session that was prepared but not used.
+    pub async fn finish(&self) {
+        let unused = self.session.lock().take();
+        if let Some(session) = unused {
+            session.end_unused().await;
+        }
+    }
+
+    /// Commits one command. Error messages name `subject`.
+    pub async fn commit(&self, body: Body, subject: &str) -> Result<Commit> {
+        let outcome = Box::pin(self.propose(body)).await?;
+        if let Outcome::Stale { revision, fields } = &outcome {
+            return Err(Box::pin(explain_stale(self, *revision, fields, subject)).await);
+        }
+        let (revision, created) = accepted(outcome, subject)?;
+        Ok(Commit { revision, created, value: () })
+    }
+
+    async fn propose(&self, body: Body) -> Result<Outcome> {
+        let session = self.session.lock().take().unwrap_or_else(|| self.new_session());
+        Ok(session.propose_last(body, self.read.within).await?)
+    }
+
+    fn new_session(&self) -> Arc<Session> {
+        Arc::new(Session::new(self.client.clone(), &self.name, 0))
+    }
+
+    pub(crate) fn confirm(&self, question: &str) -> Result<()> {
+        self.confirm.map_or(Ok(()), |confirm| confirm(question))
+    }
+}
+
+/// Combines commands into one atomic command.
+pub(crate) fn group(bodies: Vec<Body>) -> Body {
+    <[Body; 1]>::try_from(bodies).map_or_else(|bodies| Body::Group { bodies }, |[only]| only)
+}
+
+/// Makes a command conditional on `records` being unchanged since a revision.
+pub(crate) fn expecting(revision: Option<Revision>, records: &[RecordId], body: Body) -> Body {
+    match (revision, body) {
+        (None, body) => body,
+        // This form can share a log entry with other commands.
+        (expected, Body::SetTask { task, fields, mark, .. }) if records == [task] => {
+            Body::SetTask { task, expected, fields, mark }
+        }
+        (Some(revision), body) => {
+            let expected = records.iter().map(|&record| Expected { record, revision }).collect();
+            Body::Expecting { expected, body: Box::new(body) }
+        }
+    }
+}
