@@ -31,15 +31,14 @@ pub async fn record_conflicts(harness: &Harness, task: &str, lines: &[&str]) -> 
 }
 
 #[tokio::test]
-async fn several_conflicts_are_resolved_together_or_not_at_all() -> anyhow::Result<()> {
+async fn a_mistyped_id_resolves_none_of_several_conflicts() -> anyhow::Result<()> {
     let harness = start(1).await?;
     let task = harness.json(&["task", "show", "add-login#1.1"])?;
     let id = task["id"].as_str().context("an id")?;
     let ids = record_conflicts(&harness, id, &["- [ ] 1.1 First\n", "- [ ] 1.1 Second\n"]).await?;
-    let resolved = harness.json(&["conflict", "resolve", &ids[0], &ids[1], "--take", "spec"])?;
-    for id in &ids {
-        assert_eq!(harness.json(&["conflict", "show", id])?["resolution"]["at"], resolved["revision"]);
-    }
+    check(&harness.zyflow(&["conflict", "resolve", &ids[0], "999.9", "--take", "spec"])?, 3, &[]);
+    assert_eq!(harness.json(&["conflict", "show", &ids[0]])?["state"], "open");
+    harness.json(&["conflict", "resolve", &ids[0], &ids[1], "--take", "spec"])?;
     assert_eq!(harness.json(&["task", "show", id])?["title"], "Second");
     Ok(())
 }

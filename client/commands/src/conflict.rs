@@ -57,11 +57,19 @@ pub async fn run(caller: &Caller, command: ConflictCommand) -> Result<Reply> {
         }
         ConflictCommand::Resolve(args) => {
             let ids = args.ids.iter().map(|id| conflict_id(id)).collect::<Result<Vec<_>>>()?;
-            if args.dry_run {
-                Reply::new(Data::Resolved(conflict::preview(caller, &ids, &take(&args.take)).await?), None)
-            } else {
-                Reply::written(conflict::resolve(caller, &ids, &take(&args.take)).await?, Data::Resolved)
+            let (take, mut items, mut revision) = (take(&args.take), Vec::new(), None);
+            // Check all of them first, so that a mistyped id changes nothing.
+            for id in ids {
+                items.push(conflict::preview(caller, id, &take).await?);
             }
+            if !args.dry_run {
+                // Each is a separate operation, so that each gets its own rollback point.
+                for item in &mut items {
+                    let commit = conflict::resolve(caller, item.id, &take).await?;
+                    (*item, revision) = (commit.value, Some(commit.revision));
+                }
+            }
+            Reply::new(Data::Resolved(items), revision)
         }
     })
 }

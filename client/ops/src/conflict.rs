@@ -1,14 +1,11 @@
 //! Conflicts: edits that could not be merged, and their resolution.
 
-use std::collections::BTreeMap;
-
 use serde::Serialize;
 use utoipa::ToSchema;
 use zyflow_machine::command::Body;
 use zyflow_machine::record::{ConflictClass, Severity};
 use zyflow_sdk::read::{self, Answer, Row};
 
-use crate::caller::group;
 use crate::coordinator::resolution::{self, ResolutionError, Take};
 use crate::project::strategy_name;
 use crate::resolve::{Scope, Text};
@@ -117,46 +114,34 @@ pub async fn get(caller: &Caller, id: Id) -> Result<Answer<Conflict>> {
 }
 
 /// What [`resolve`] would do.
-pub async fn preview(caller: &Caller, ids: &[Id], take: &Take) -> Result<Vec<Resolved>> {
-    Ok(plan(caller, ids, take).await?.1)
+pub async fn preview(caller: &Caller, id: Id, take: &Take) -> Result<Resolved> {
+    Ok(plan(caller, id, take).await?.1)
 }
 
-/// Resolves all of the conflicts or none.
-pub async fn resolve(caller: &Caller, ids: &[Id], take: &Take) -> Result<Commit<Vec<Resolved>>> {
-    let (body, resolved) = plan(caller, ids, take).await?;
-    let names: Vec<_> = ids.iter().map(Id::to_string).collect();
-    let commit = caller.commit(body, &format!("conflict {}", names.join(", "))).await?;
+/// Sets the chosen value and closes the conflict. The cluster creates a rollback point in the same command.
+pub async fn resolve(caller: &Caller, id: Id, take: &Take) -> Result<Commit<Resolved>> {
+    let (body, resolved) = plan(caller, id, take).await?;
+    let commit = caller.commit(body, &format!("conflict {id}")).await?;
     let point = crate::point::created_by(caller, &commit).await?;
-    Ok(commit.with(resolved.into_iter().map(|each| Resolved { point: point.clone(), ..each }).collect()))
+    Ok(commit.with(Resolved { point, ..resolved }))
 }
 
-async fn plan(caller: &Caller, ids: &[Id], take: &Take) -> Result<(Body, Vec<Resolved>)> {
-    let (mut files, mut bodies, mut resolved) = (BTreeMap::new(), Vec::new(), Vec::<Resolved>::new());
-    for &id in ids {
-        if resolved.iter().any(|earlier| earlier.id == id) {
-            continue;
-        }
-        let found = caller.client.conflict(caller.now(), id.0).await?.value;
-        let (conflict, change) = (found.row.record, found.change_path);
-        if change.is_empty() {
-            let message = format!("conflict {id} belongs to a deleted change: there is nothing left to resolve");
-            return Err(Failure::new(Code::NotFound, message));
-        }
-        let mut file = match files.remove(&conflict.change) {
-            Some(file) => file,
-            None => Text::read(&caller.client, caller.now(), Some(&found.project_name), &change).await?,
-        };
-        let resolution = resolution::resolve(&file.text, id.0, &conflict, take).map_err(|error| {
-            let code = if matches!(error, ResolutionError::Settled(_)) { Code::Stale } else { Code::Invalid };
-            Failure::new(code, format!("conflict {id}: {error}"))
-        })?;
-        // The next conflict may be about the same line.
-        file.text = file.text.preview(&resolution.ops).into_owned();
-        bodies.push(file.edit(resolution.ops));
-        files.insert(conflict.change, file);
-        resolved.push(Resolved { id, change, field: conflict.field, value: resolution.value, point: None });
+async fn plan(caller: &Caller, id: Id, take: &Take) -> Result<(Body, Resolved)> {
+    let found = caller.client.conflict(caller.now(), id.0).await?.value;
+    let (conflict, change) = (found.row.record, found.change_path);
+    if change.is_empty() {
+        let message = format!("conflict {id} belongs to a deleted change: there is nothing left to resolve");
+        return Err(Failure::new(Code::NotFound, message));
     }
-    Ok((group(bodies), resolved))
+    let file = Text::read(&caller.client, caller.now(), Some(&found.project_name), &change).await?;
+    let resolution = resolution::resolve(&file.text, id.0, &conflict, take).map_err(|error| {
+        let code = if matches!(error, ResolutionError::Settled(_)) { Code::Stale } else { Code::Invalid };
+        Failure::new(code, format!("conflict {id}: {error}"))
+    })?;
+    Ok((
+        file.edit(resolution.ops),
+        Resolved { id, change, field: conflict.field, value: resolution.value, point: None },
+    ))
 }
 
 fn class(class: ConflictClass) -> &'static str {
