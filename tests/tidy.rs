@@ -70,6 +70,7 @@ const NAMES: &[(&str, &[&str])] = &[
             "tests/bench/",
             "tests/export.rs",
             "tests/import.rs",
+            "tests/released/library.rs",
         ],
     ),
     ("notify", &["client/checkout/src/watch"]),

@@ -406,7 +406,9 @@ impl FromStr for Span {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        zyflow_stdx::time::parse_duration(text)
+        zyflow_stdx::time::parse_duration(text.trim_end())
+            // These are timers, whose largest unit is the day.
+            .filter(|_| !text.contains(['w', 'W']))
             .map(Self)
             .ok_or_else(|| format!("`{text}` is not a duration: write it with its unit, for example \"150ms\""))
     }
@@ -652,7 +654,7 @@ mod tests {
 
     #[test]
     fn durations_take_the_units_of_the_command_line() {
-        for (text, millis) in [("0s", 0), ("150ms", 150), ("60m", 3_600_000), ("1h", 3_600_000), ("2d", 172_800_000)] {
+        for (text, millis) in [("0s", 0), ("150ms", 150), ("60 m", 3_600_000), ("1h", 3_600_000), ("2d", 172_800_000)] {
             assert_eq!(text.parse(), Ok(Span(Duration::from_millis(millis))));
         }
     }

@@ -5,7 +5,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, mpsc};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::Duration;
 
 use tokio::runtime::Handle as Runtime;
 use tokio::sync::watch;
@@ -87,8 +87,7 @@ fn decided_at(outcome: &Outcome) -> Option<Revision> {
 
 impl Cluster for AgentCluster {
     async fn propose(&self, request: Option<RequestId>, body: Body, author: &str) -> Result<Outcome, ClusterError> {
-        let since_1970 = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let clock_ms = u64::try_from(since_1970.as_millis()).unwrap_or(u64::MAX);
+        let clock_ms = zyflow_stdx::time::wall_clock_ms();
         let is_edit = !matches!(body, Body::OpenSession);
         let command = Command { request, author: Author { name: author.to_owned(), clock_ms }, body };
         let client = self.client()?;

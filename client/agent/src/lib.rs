@@ -7,10 +7,11 @@
 //!      ▲ follow             ▼
 //!      └──── nodes of the profile, one after the other: outgoing connections only
 //! ```
-//! It has what its owner may see, under their certificate, and no data key. What it remembers of texts is sealed with a key of its own. While no
-//! node answers, edits wait in their files, and are merged against what was agreed on last.
+//! The agent uses its owner's certificate and has no data key. It encrypts its local state with its own key. While
+//! it is offline, edits stay in their files, and are later merged against the last synced version.
 //!
-//! `mirror` and `follow` bring the cluster's side, `breakers` says which nodes fail, `cluster` shows it to the checkouts, `local` answers `zyflow` on this machine.
+//! `follow` streams each project into a `mirror`, `cluster` exposes that to the checkouts, `breakers` tracks failing
+//! nodes, and `local` serves the `zyflow` command on this machine.
 
 mod breakers;
 mod cluster;

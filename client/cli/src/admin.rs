@@ -1,7 +1,7 @@
 //! `zyflow status`, `zyflow doctor`.
 
 use std::collections::BTreeSet;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::SystemTime;
 
 use serde_json::{Value, json};
 use zyflow_api::v1;
@@ -9,6 +9,7 @@ use zyflow_api::v1::auth_client::AuthClient;
 use zyflow_crypto::Validity;
 use zyflow_machine::record::CLIENTS;
 use zyflow_sdk::{Client, ClientError, Code, Failure, Profile};
+use zyflow_stdx::time;
 
 use super::checkout::Keeper;
 use super::context::Context;
@@ -229,7 +230,7 @@ fn finding(what: &str, found: Result<String, String>) -> Value {
 fn own_certificate(profile: &Profile) -> Result<String, String> {
     let validity = Validity::of(&profile.cert).map_err(|error| error.to_string())?;
     let left = validity.left(SystemTime::now());
-    let in_time = days_or_hours(u64::try_from(left.as_millis()).unwrap_or(u64::MAX));
+    let in_time = days_or_hours(time::millis(left));
     if left < validity.life() / 10 * 3 {
         return Err(format!(
             "your certificate expires in {in_time} and isn't renewed automatically, because no node has the CA's key: ask an administrator for \
@@ -246,8 +247,7 @@ fn days_or_hours(millis: u64) -> String {
 
 /// Milliseconds that a certificate is still good, by this machine's clock.
 fn left(certificate: v1::Certificate) -> u64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    certificate.until_ms.saturating_sub(u64::try_from(now.as_millis()).unwrap_or(u64::MAX))
+    certificate.until_ms.saturating_sub(time::wall_clock_ms())
 }
 
 /// It is renewed when a third of its life is left; much later, and nobody does that.

@@ -1,4 +1,4 @@
-//! What the global arguments mean: a client, how to read, in whose name.
+//! Turns the global options into a client, read settings and an author.
 
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;

@@ -1,7 +1,6 @@
-//! Error codes: what a program decides by, and the page that a person reads.
+//! Error codes and exit codes.
 //!
-//! Each code has one exit code and one page in docs/errors, named after it; a test holds both. Codes are never used again
-//! for something else.
+//! Each error code has one exit code and one page in docs/errors, which a test checks. Codes are never reused.
 
 use std::process::ExitCode;
 use zyflow_api::v1::ErrorCode;

@@ -1,9 +1,9 @@
-//! The checkouts of one machine: which there are, kept in a folder, and the engine of each (`zyflow-checkout`). For nodes and for agents.
+//! Runs the checkouts of one machine, each with its own `zyflow-checkout` engine.
 //!
-//! [`list`] is what stands on the disk, [`answers`] how checkouts are told over the API, [`Census`] how they are counted. What differs between a node and an agent is a
-//! [`Home`]: how the cluster is reached, in whose name, and whether an engine may begin.
+//! [`list`] stores the bindings, [`answers`] converts their status for the API, and [`Census`] counts them. A node and
+//! an agent differ only in their [`Home`]: the connection, the author, and whether an engine may start.
 //!
-//! Where a checkout lies is this machine's own business and never replicated. The list is written before an engine starts, or after it stopped.
+//! Bindings are local and never replicated. The list is written before an engine starts, and after it stops.
 
 pub mod answers;
 mod census;

@@ -19,6 +19,7 @@ use zyflow_machine::forget::Texts;
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::record::Role;
 use zyflow_raft::{Consensus, Consistency};
+use zyflow_stdx::time;
 use zyflow_storage::tables::{Tables, TablesError};
 use zyflow_supervisor::answers::{Wishes, checkout, rescan, resume};
 use zyflow_supervisor::list::Binding;
@@ -227,9 +228,7 @@ impl AdminService {
 }
 
 fn certificate(validity: Validity) -> v1::Certificate {
-    let millis = |at: SystemTime| {
-        u64::try_from(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default().as_millis()).unwrap_or(u64::MAX)
-    };
+    let millis = |at: SystemTime| time::millis(at.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default());
     v1::Certificate { from_ms: millis(validity.from), until_ms: millis(validity.until) }
 }
 
@@ -278,7 +277,7 @@ impl Admin for AdminService {
             members: self.members.all(),
             api_address: config.api.advertise.clone(),
             data: config.node.data.display().to_string(),
-            uptime_ms: u64::try_from(self.about.started.elapsed().as_millis()).unwrap_or(u64::MAX),
+            uptime_ms: time::millis(self.about.started.elapsed()),
             certificate: Some(certificate(*self.about.validity.borrow())),
             breakers: self.breakers(),
         }))

@@ -14,6 +14,7 @@ use zyflow_api::v1::replay_server::Replay;
 use zyflow_api::v1::{self, ErrorCode, ReplayMode, ReplayStrategy};
 use zyflow_machine::id::Revision;
 use zyflow_raft::{Consensus, Consistency};
+use zyflow_stdx::time;
 use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::Tables;
 
@@ -150,7 +151,7 @@ fn replayed(tables: &Tables, plan: &Plan, tx: &mpsc::Sender<Answer>) -> Result<V
     if is_left {
         return Err(ApiError::new(ErrorCode::Stopping, "nobody waits for the replay any more"));
     }
-    let took_ms = u64::try_from(begun.elapsed().as_millis()).unwrap_or(u64::MAX);
+    let took_ms = time::millis(begun.elapsed());
     Ok(Verdict { took_ms, at_ms: wall_clock_ms(), ..verdict })
 }
 

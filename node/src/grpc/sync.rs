@@ -24,7 +24,7 @@ use tokio::time::{Instant, timeout};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, StdError, http};
-use tonic::server::{Grpc, NamedService, StreamingService};
+use tonic::server::{Grpc, NamedService};
 use tonic::{Request, Response, Status, Streaming};
 use zyflow_api::v1::follow_request::{Begin, Item as Asked, Known};
 use zyflow_api::v1::follow_response::{Begin as Beginning, Item, Records, Undone};
@@ -407,23 +407,12 @@ where
 
     /// The layer before it lets only the one call through that there is.
     fn call(&mut self, request: http::Request<B>) -> Self::Future {
-        let following = Following(self.clone());
+        let service = self.clone();
+        let following = tower::service_fn(move |request| service.clone().follow(request));
         Box::pin(async move {
             let mut grpc = Grpc::new(WrittenCodec::<Bytes, FollowRequest>::default())
                 .apply_max_message_size_config(Some(MESSAGE_BYTES_MAX), None);
             Ok(grpc.streaming(following, request).await)
         })
-    }
-}
-
-struct Following(SyncService);
-
-impl StreamingService<FollowRequest> for Following {
-    type Response = Bytes;
-    type ResponseStream = Answers;
-    type Future = BoxFuture<Response<Answers>, Status>;
-
-    fn call(&mut self, request: Request<Streaming<FollowRequest>>) -> Self::Future {
-        Box::pin(self.0.clone().follow(request))
     }
 }

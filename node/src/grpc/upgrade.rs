@@ -6,6 +6,7 @@ use zyflow_api::v1::upgrade_request::Action;
 use zyflow_api::v1::{self, ErrorCode};
 use zyflow_raft::{Consensus, Role};
 use zyflow_stdx::error_chain;
+use zyflow_stdx::time;
 
 use crate::grpc::members::Members;
 use crate::jobs::upgrade::{Progress, Upgrade};
@@ -48,9 +49,5 @@ pub(crate) async fn answer(
             holds: said.is_held,
         }
     });
-    Ok(v1::UpgradeResponse {
-        level: level.0.into(),
-        members: members.collect(),
-        due_in_ms: due_in.map(|due| u64::try_from(due.as_millis()).unwrap_or(u64::MAX)),
-    })
+    Ok(v1::UpgradeResponse { level: level.0.into(), members: members.collect(), due_in_ms: due_in.map(time::millis) })
 }

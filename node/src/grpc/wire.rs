@@ -15,11 +15,11 @@ use bytes::{BufMut, Bytes};
 use prost::Message;
 use tonic::body::Body;
 use tonic::codegen::{BoxFuture, Service, StdError, http};
-use tonic::server::{Grpc, NamedService, UnaryService};
+use tonic::server::{Grpc, NamedService};
 use tonic::{Request, Response, Status};
+use zyflow_api::MESSAGE_BYTES_MAX;
 use zyflow_api::v1::query_server::QueryServer;
 use zyflow_api::v1::{self, query_response};
-use zyflow_api::{ApiError, MESSAGE_BYTES_MAX};
 use zyflow_machine::id::{ClusterTime, Revision};
 
 use super::codec::{Written, WrittenCodec};
@@ -105,28 +105,14 @@ where
         if request.uri().path() != QUERY {
             return self.generated.call(request);
         }
-        let asking = Asking(self.service.clone());
+        let service = self.service.clone();
         Box::pin(async move {
-            let grpc = Grpc::new(WrittenCodec::<Encoded, v1::QueryRequest>::default())
+            let query = tower::service_fn(|request: Request<v1::QueryRequest>| async {
+                Ok(Response::new(service.respond(&asker(&request)?, request.into_inner()).await?))
+            });
+            let mut grpc = Grpc::new(WrittenCodec::<Encoded, v1::QueryRequest>::default())
                 .apply_max_message_size_config(Some(MESSAGE_BYTES_MAX), None);
-            let mut grpc = grpc;
-            Ok(grpc.unary(asking, request).await)
-        })
-    }
-}
-
-struct Asking(QueryService);
-
-impl UnaryService<v1::QueryRequest> for Asking {
-    type Response = Encoded;
-    type Future = BoxFuture<Response<Encoded>, Status>;
-
-    fn call(&mut self, request: Request<v1::QueryRequest>) -> Self::Future {
-        let service = self.0.clone();
-        Box::pin(async move {
-            let asker = asker(&request)?;
-            let answer: Result<Encoded, ApiError> = service.respond(&asker, request.into_inner()).await;
-            Ok(Response::new(answer?))
+            Ok(grpc.unary(query, request).await)
         })
     }
 }

@@ -12,6 +12,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use zyflow_crypto::join::{Authority, Invitation, Request, SecretHash};
+use zyflow_stdx::time;
 use zyflow_stdx::time::wall_clock_ms;
 
 use crate::pki::join_tokens::{JoiningError, TTL_MAX, Waiting, read, shown, store};
@@ -59,7 +60,7 @@ impl Invitations {
             return Err(JoiningError::TooMany);
         }
         let invitation = Invitation::new(name.to_owned(), authority.hash(), address.to_owned())?;
-        let ttl = u64::try_from(ttl.min(TTL_MAX).as_millis()).unwrap_or(u64::MAX);
+        let ttl = time::millis(ttl.min(TTL_MAX));
         let expires_ms = wall_clock_ms().saturating_add(ttl);
         let kept = Kept { hash: invitation.secret_hash().to_hex(), expires_ms, key: None, is_approved: false };
         store(&self.path(name), &kept)?;

@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use zyflow_crypto::join::{Authority, AuthorityError, Invitation, JoinToken, Renewal, Request, SecretHash};
 use zyflow_crypto::{Identity, RandomError, Role};
 use zyflow_stdx::atomic_file;
+use zyflow_stdx::time;
 use zyflow_stdx::time::wall_clock_ms;
 
 use crate::config::Join;
@@ -173,7 +174,7 @@ impl Joining {
         }
         let node_id = ids.last().map_or(1, |last| last + 1);
         let token = JoinToken::new(role, node_id, self.authority()?.hash(), self.address.clone())?;
-        let ttl = u64::try_from(ttl.min(TTL_MAX).as_millis()).unwrap_or(u64::MAX);
+        let ttl = time::millis(ttl.min(TTL_MAX));
         let (role, hash) = (role.to_string(), token.secret_hash().to_hex());
         let expires_ms = now.saturating_add(ttl);
         let kept = Kept { node_id, role, hash, expires_ms, key: None, is_approved: false };

@@ -23,7 +23,10 @@ pub(crate) async fn send(request: RequestBuilder, bytes_max: usize) -> Result<(S
     let mut body = Vec::new();
     while let Some(chunk) = response.chunk().await.map_err(failed)? {
         if body.len() + chunk.len() > bytes_max {
-            return Err(format!("the response ({}) exceeds {bytes_max} bytes", response.status()));
+            return Err(format!(
+                "length limit exceeded: the response ({}) has over {bytes_max} bytes",
+                response.status()
+            ));
         }
         body.extend(chunk);
     }

@@ -334,7 +334,7 @@ fn named(temporary: NamedTempFile, folder: &Path, number: u32) -> io::Result<Kep
         Err(failed) if failed.error.kind() == io::ErrorKind::AlreadyExists => Kept::Taken,
         Err(failed) => return Err(failed.error),
     };
-    File::open(folder)?.sync_all()?;
+    zyflow_stdx::atomic_file::sync_folder(folder)?;
     Ok(kept)
 }
 

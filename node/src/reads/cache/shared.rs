@@ -25,6 +25,7 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 use zyflow_crypto::{KeyRing, Lineage, Purpose};
+use zyflow_stdx::time;
 
 use super::key::Key;
 use crate::telemetry::metrics::{AnswerResult, Level, Metrics};
@@ -255,7 +256,7 @@ impl Link {
             Ok(sealed) => sealed,
             Err(error) => return warn!(%error, "an answer can't be sealed for the shared cache"),
         };
-        let millis = u64::try_from(self.kept_for.as_millis()).unwrap_or(u64::MAX);
+        let millis = time::millis(self.kept_for);
         let mut command = redis::cmd("SET");
         command.arg(key.name()).arg(sealed).arg("PX").arg(millis);
         match timeout(self.within.put, command.query_async::<()>(&mut connections.keeping)).await {
