@@ -85,13 +85,13 @@ console_tests() {
 # Seconds that each part of a first build takes on two cores (docs/figures.md#first-build), and a file that shows
 # that the part has been built.
 declare -A build_parts=(
-  [rocksdb]="320 debug/deps/liblibrocksdb_sys-*.rlib"
-  [client-libraries]="280 debug/deps/librmcp-*.rlib"
+  [rocksdb]="290 debug/deps/liblibrocksdb_sys-*.rlib"
+  [client-libraries]="340 debug/deps/librmcp-*.rlib"
   [node-libraries]="100 debug/deps/libredis-*.rlib"
-  [programs]="230 debug/zyflowd"
+  [programs]="150 debug/zyflowd"
   [tests]="660 debug/test-report"
-  [optimized-client]="200 install/debug/zyflow"
-  [optimized-node]="320 install/debug/zyflowd"
+  [optimized-client]="310 install/debug/zyflow"
+  [optimized-node]="370 install/debug/zyflowd"
 )
 # estimate PART...: prints how long those parts take that have never been built.
 estimate() {
@@ -346,7 +346,7 @@ gate_tools() {
 check_sources() {
   cargo fmt --all --check
   "$console/node_modules/.bin/prettier" --check --log-level warn "$console"/{src,tests}
-  shellcheck x .ci/run deploy/rocksdb-cxx deploy/tools.sh deploy/rustc-optimized
+  shellcheck x .ci/run deploy/rocksdb-cxx deploy/tools.sh deploy/rustc-optimized tests/http_api/outside_tools.sh
   cargo deny --log-level warn check bans licenses sources
   (cd deploy/monitoring && promtool test rules alerts.test.yml)
 }
@@ -370,11 +370,20 @@ fresh_install() {
   compile install --git "file://$PWD" --rev "$(git rev-parse HEAD)" --force --root "$root" zyflow-client zyflow-node
   "$root/bin/zyflow" demo --once
 }
+# Checks the HTTP API with a generated client and with Schemathesis.
+api_tools() {
+  dev_binaries
+  [ -x "$cache/api-tools/bin/pip" ] || python3 -m venv "$cache/api-tools" || die "install Python 3 with its venv module"
+  "$cache/api-tools/bin/pip" install --quiet openapi-python-client==0.29.1 schemathesis==4.32.5
+  PATH="$cache/api-tools/bin:$CARGO_TARGET_DIR/debug:$PATH" tests/http_api/outside_tools.sh "$@"
+}
 cmd_soak() {
+  if [ "${1:-}" = --api ]; then api_tools "${@:2}"; return; fi
   stage "freshly resolved dependencies" fresh_install
   [ "${1:-}" != --fresh ] || return 0
   local seed="${1:-$RANDOM}"
   stage "tests with seed $seed" env PROPTEST_RNG_SEED="$seed" ./x test
+  stage "HTTP API" api_tools "$seed"
   stage "speed targets" ./x bench --targets
   stage "model" ./x model 100000 "$seed"
   stage "simulation" ./x sim
@@ -391,6 +400,7 @@ cmd_help() {
 ./x console         only the tests of the web console, in Chromium, with screenshots
 ./x verify          the whole gate: format, licences, clippy, docs, tests and a short demo
 ./x soak [SEED]     slow checks: freshly resolved dependencies (--fresh: only that), another seed, speed targets, model, simulation
+./x soak --api [SEED]  only its check of /api/v1 with a generated client and Schemathesis
 ./x bench           durable writes per second at 1, 64 and 256 clients (release build), then saves among 20 checkouts of 50 files
 ./x bench [--dev] NAME  one benchmark of `./x bench list`; --dev uses the development build
 ./x bench --targets the tests that have speed targets, one at a time, with those targets enforced

@@ -10,6 +10,7 @@ mod e2e;
 mod export;
 mod forget;
 mod handshakes;
+mod http_api;
 mod import;
 mod join;
 mod keys;

@@ -1,6 +1,9 @@
 //! Compiles the `.proto` files with a compiler written in Rust, so that no `protoc` has to be installed.
 
 use std::error::Error;
+use std::path::Path;
+
+use prost::Message;
 
 const PROTOS: [&str; 10] = [
     "proto/zyflow/v1/types.proto",
@@ -18,6 +21,7 @@ const PROTOS: [&str; 10] = [
 fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(PROTOS, ["proto"])?;
+    std::fs::write(Path::new(&std::env::var("OUT_DIR")?).join("descriptors.bin"), descriptors.encode_to_vec())?;
     let large = ["task", "conflict", "found"].map(|answer| format!(".zyflow.v1.QueryResponse.answer.{answer}"));
     let builder = large.into_iter().fold(tonic_prost_build::configure(), tonic_prost_build::Builder::boxed);
     builder.compile_fds(descriptors)?;

@@ -11,6 +11,7 @@ mod members;
 pub(crate) mod moment;
 pub mod propose;
 pub mod query;
+pub(crate) mod reflection;
 pub mod replay;
 mod sql;
 pub(crate) mod sync;

@@ -17,6 +17,7 @@ use tokio::net::TcpStream;
 use tonic::codec::{Codec, DecodeBuf, Decoder, EncodeBuf, Encoder};
 use tonic::transport::{Channel, Endpoint, Uri};
 use tonic::{Code, Request, Status};
+use tonic_reflection::pb::v1::{ServerReflectionRequest, server_reflection_request::MessageRequest};
 use zyflow_api::ApiError;
 use zyflow_api::v1::{self, ErrorCode, propose_response};
 use zyflow_client::Profile;
@@ -216,6 +217,10 @@ fn request(path: &str, folder: &Path) -> Vec<u8> {
         }
         "/zyflow.v1.Auth/RevokePermission" => {
             v1::RevokePermissionRequest { name: "somebody".to_owned(), project: None }.encode_to_vec()
+        }
+        _ if path.ends_with("/ServerReflectionInfo") => {
+            let message_request = Some(MessageRequest::ListServices(String::new()));
+            ServerReflectionRequest { host: String::new(), message_request }.encode_to_vec()
         }
         _ => Vec::new(),
     }

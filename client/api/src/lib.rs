@@ -31,6 +31,9 @@ pub mod v1 {
 pub use convert::ConvertError;
 pub use error::ApiError;
 
+/// The compiled `.proto` files, for gRPC reflection.
+pub const FILE_DESCRIPTOR_SET: &[u8] = tonic::include_file_descriptor_set!("descriptors");
+
 /// Largest message on the wire, in bytes: a change of 1 MiB (the limit of a synced file) as blocks, several times over, and
 /// small enough that a hostile peer can't exhaust memory with a few calls.
 pub const MESSAGE_BYTES_MAX: usize = 16 * 1024 * 1024;

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use zyflow_machine::command::{Body, Expected};
-use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::outcome::Outcome;
+use zyflow_machine::command::{Author, Body, Command, Expected};
+use zyflow_machine::id::{RecordId, RequestId, Revision};
+use zyflow_machine::outcome::{Outcome, Reject};
 use zyflow_sdk::read::{Consistency, Read};
-use zyflow_sdk::{Client, Session};
+use zyflow_sdk::{Client, Exit, Session};
 
 use crate::outcome::{accepted, explain_stale};
 use crate::{Code, Failure, Id, Result};
@@ -23,6 +23,8 @@ pub struct Caller {
     pub read: Read,
     /// Asks the user before a destructive write; an error cancels the write. `None` asks nothing.
     pub confirm: Option<fn(&str) -> Result<()>>,
+    /// An idempotency key ([`RequestId::keyed`]) for one write. Run that write through [`Caller::once`].
+    pub key: Option<RequestId>,
     /// A session that [`Caller::prepare_write`] is opening.
     session: Mutex<Option<Arc<Session>>>,
 }
@@ -55,7 +57,7 @@ impl Caller {
     /// A caller that is asked for no confirmation.
     #[must_use]
     pub fn new(client: Client, name: String, read: Read) -> Self {
-        Self { client, name, read, confirm: None, session: Mutex::default() }
+        Self { client, name, read, confirm: None, key: None, session: Mutex::default() }
     }
 
     /// The same caller, reading exactly this revision.
@@ -107,9 +109,39 @@ impl Caller {
         Ok(Commit { revision, created, value: () })
     }
 
+    /// Runs a write. If the idempotency key was used before, returns the first commit instead.
+    pub async fn once<T>(&self, write: impl Future<Output = Result<Commit<T>>>) -> Result<Commit> {
+        match write.await.map(|commit| commit.with(())) {
+            // A retry can fail before it commits anything, for example on a task that the first attempt deleted.
+            Err(failure) if failure.code.exit() != Exit::Unavailable => self.first_commit().await?.ok_or(failure),
+            result => result,
+        }
+    }
+
+    /// The commit that has used the idempotency key.
+    pub(crate) async fn first_commit(&self) -> Result<Option<Commit>> {
+        if self.key.is_none() {
+            return Ok(None);
+        }
+        let outcome = Box::pin(self.propose(Body::CloseSession)).await?;
+        let is_used = matches!(outcome, Outcome::Duplicate(_));
+        let (revision, created) = accepted(outcome, "the request")?;
+        Ok(is_used.then_some(Commit { revision, created, value: () }))
+    }
+
     async fn propose(&self, body: Body) -> Result<Outcome> {
-        let session = self.session.lock().take().unwrap_or_else(|| self.new_session());
-        Ok(session.propose_last(body, self.read.within).await?)
+        if self.key.is_none() {
+            let session = self.session.lock().take().unwrap_or_else(|| self.new_session());
+            return Ok(session.propose_last(body, self.read.within).await?);
+        }
+        let author = Author { name: self.name.clone(), clock_ms: zyflow_stdx::time::wall_clock_ms() };
+        let command = Command { request: self.key, author, body };
+        let outcome = self.client.decide(&command, false, 0, self.read.within).await?.outcome;
+        if outcome == Outcome::Rejected(Reject::SessionExpired) {
+            let message = "idempotency keys need cluster level 5, so nothing was done: see `zyflow cluster upgrade`";
+            return Err(Failure::new(Code::Upgrade, message));
+        }
+        Ok(outcome)
     }
 
     fn new_session(&self) -> Arc<Session> {

@@ -10,7 +10,7 @@ use zyflow_checkout::fields::{Runtime, complete};
 use zyflow_checkout::globs::Globs;
 use zyflow_checkout::plan::{Input, Origin, Side, Step, base_of, plan};
 use zyflow_checkout::{FilePath, KnownText, Take};
-use zyflow_machine::command::Body;
+use zyflow_machine::command::{Body, EditMode};
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::record::{self, Policy};
 use zyflow_sdk::read::{Answer, Document, Row};
@@ -99,6 +99,13 @@ pub async fn write(
     let side = Side::Live { change: change.id.0, text: known_text(&document, revision) };
     match command(&change.path, project.id, &text, &side, &project.record.policy.value, runtime(&document)) {
         Some(body) => Ok(commit(caller, &change, body, expect).await?.with(change)),
+        // The key must be looked up and recorded even so.
+        None if caller.key.is_some() => {
+            let base = revision;
+            let empty =
+                Body::Edit { change: change.id.0, base, mode: EditMode::Merge, ops: Vec::new(), conflicts: Vec::new() };
+            Ok(commit(caller, &change, empty, None).await?.with(change))
+        }
         None => Ok(Commit { revision, created: Vec::new(), value: change }),
     }
 }

@@ -1,16 +1,10 @@
-//! The coordinator: keeps the specification (the text of a change) and the runtime state (fields of its tasks) consistent, and settles
-//! conflicts. The functions of ZyFlow's original design under their names, each pure: a state in, commands out.
+//! Keeps the text of a change and the stored fields of its tasks consistent. All functions are pure.
 //!
-//! [`consistency`]: what disagrees, with what is expected and what to do. [`sync`]: the operations that bring one side to the other. [`resolution`]:
-//! the operations that make one value of a conflict stand. Whoever calls proposes what comes out; nothing here talks to a cluster.
+//! [`consistency`] reports differences, [`sync`] plans the edits that remove them, and [`resolution`] plans the edits
+//! that resolve a conflict. The caller commits those edits.
 //!
-//! ```text
-//!   Document (text + fields) ──▶ consistency ──▶ report, some of it with a fix
-//!                            ──▶ sync(direction) ──▶ operations, or --dry-run's list of them
-//!   Conflict + Document + take ──▶ resolution ──▶ operations + settlement
-//! ```
-//! An ordinary save needs none of this: the checkout sends what a text says of fields together with the text. The coordinator is for what was
-//! there before, was set elsewhere, or was never read (a project whose convention changed).
+//! An ordinary save needs none of this, because a checkout sends a text together with its fields. Differences arise
+//! when a field is set elsewhere, or when a project changes its dialect.
 
 pub mod consistency;
 mod preview;

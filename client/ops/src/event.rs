@@ -11,7 +11,7 @@ use zyflow_sdk::watch::{Begin, News, WatchEvent, WatchFilter};
 
 use crate::history::Attribution;
 use crate::resolve::{Scope, TaskRef};
-use crate::{Caller, Id, Result};
+use crate::{Caller, Code, Commit, Failure, Id, Result};
 
 pub use detail::{detail, field};
 
@@ -122,4 +122,22 @@ pub async fn list(caller: &Caller, query: EventQuery, range: Range) -> Result<(V
         }
     }
     Ok((found.into(), watch.complete()))
+}
+
+/// Finds an event of a commit, whose revision may also contain other callers' commands.
+pub(crate) async fn of_commit(
+    caller: &Caller,
+    commit: &Commit,
+    r#type: &str,
+    is_own: impl FnMut(&WatchEvent) -> bool,
+) -> Result<WatchEvent> {
+    let query = EventQuery { types: vec![r#type.to_owned()], ..EventQuery::default() };
+    let range = Range {
+        begin: Begin::From(commit.revision),
+        after: None,
+        to: Moment::Revision(commit.revision),
+        limit: u32::MAX,
+    };
+    let event = list(caller, query, range).await?.0.into_iter().find(is_own);
+    event.ok_or_else(|| Failure::new(Code::NotFound, "the write succeeded, but its result is no longer visible"))
 }

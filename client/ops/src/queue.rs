@@ -82,6 +82,24 @@ pub async fn next(caller: &Caller, scope: &Scope) -> Result<Option<Answer<Task>>
 
 /// Claims the most urgent task that can be started. Simultaneous callers get different tasks.
 pub async fn claim_next(caller: &Caller, scope: &Scope, lease: &Lease) -> Result<Option<Commit<Id>>> {
+    let attempt = claim_first_ready(caller, scope, lease).await;
+    if caller.key.is_none() {
+        return attempt;
+    }
+    // With an idempotency key, an earlier attempt may have claimed another task.
+    let commit = match attempt {
+        Ok(Some(commit)) => commit.with(()),
+        Ok(None) | Err(_) => match caller.first_commit().await? {
+            Some(commit) => commit,
+            None => return attempt,
+        },
+    };
+    let claimed = crate::event::of_commit(caller, &commit, "claimed", |event| event.provenance.request == caller.key);
+    let id = Id(claimed.await?.record);
+    Ok(Some(commit.with(id)))
+}
+
+async fn claim_first_ready(caller: &Caller, scope: &Scope, lease: &Lease) -> Result<Option<Commit<Id>>> {
     let filter = ready(caller, scope).await?;
     let mut read = caller.read;
     for _ in 0..CLAIM_TRIES_MAX {

@@ -45,6 +45,7 @@ use crate::grpc::backup::{self, BackupService};
 use crate::grpc::join::{self, JoinService};
 use crate::grpc::propose::ProposeService;
 use crate::grpc::query::QueryService;
+use crate::grpc::reflection;
 use crate::grpc::replay::ReplayService;
 use crate::grpc::sync::SyncService;
 use crate::grpc::watch::WatchService;
@@ -499,6 +500,8 @@ async fn serve_api(
         .add_service(admin_server::AdminServer::new(admin))
         .add_service(auth)
         .add_service(health_service)
+        .add_service(reflection::builder().build_v1().expect("invariant: the build generated the descriptors"))
+        .add_service(reflection::builder().build_v1alpha().expect("invariant: the build generated the descriptors"))
         .serve_with_incoming_shutdown(ReceiverStream::new(incoming).boxed(), async move {
             // An error means that the sender is gone, which is a stop too.
             let _ = stopped.wait_for(|stop| *stop).await;

@@ -35,7 +35,7 @@ const fn call(path: &'static str, takes: Takes, what: &'static str) -> Call {
 }
 
 /// Every call that anybody may make.
-pub const CALLS: [Call; 46] = [
+pub const CALLS: [Call; 48] = [
     call("/zyflow.v1.Propose/Propose", Takes::Known, "change anything"),
     call("/zyflow.v1.Propose/ProposeOne", Takes::Known, "change anything"),
     call("/zyflow.v1.Query/Query", Takes::Sight, "read"),
@@ -86,4 +86,6 @@ pub const CALLS: [Call; 46] = [
     call("/zyflow.v1.Auth/OpenConsole", Takes::Sight, "open the console"),
     call("/grpc.health.v1.Health/Check", Takes::Known, "see the health of a node"),
     call("/grpc.health.v1.Health/Watch", Takes::Known, "see the health of a node"),
+    call("/grpc.reflection.v1.ServerReflection/ServerReflectionInfo", Takes::Known, "list the services"),
+    call("/grpc.reflection.v1alpha.ServerReflection/ServerReflectionInfo", Takes::Known, "list the services"),
 ];

@@ -2,12 +2,19 @@
 
 use axum::Json;
 use axum::extract::Path;
+use axum::extract::rejection::JsonRejection;
 use zyflow_commands::Rows;
+use zyflow_sdk::Code;
 
 use crate::refusal::Refusal;
 use crate::visitor::Visitor;
 
-pub(crate) async fn run(visitor: Visitor, Json(words): Json<Vec<String>>) -> Result<Json<Rows>, Refusal> {
+pub(crate) async fn run(
+    visitor: Visitor,
+    words: Result<Json<Vec<String>>, JsonRejection>,
+) -> Result<Json<Rows>, Refusal> {
+    let Json(words) =
+        words.map_err(|error| Refusal::new(Code::Usage, error.body_text()).with_status(error.status()))?;
     Ok(Json(visitor.hosted.run(words).await?))
 }
 

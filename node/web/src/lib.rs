@@ -1,4 +1,4 @@
-//! What a node serves to browsers and to programs that speak HTTP: the console, MCP, and the calls of ZyFlow until 0.6.
+//! What a node serves to browsers and to programs that speak HTTP: the console, `/api/v1`, MCP, and the calls of ZyFlow until 0.6.
 //!
 //! ```text
 //!   request ─▶ guard: host, origin ─▶ visitor: cookie or token ─▶ zyflow-ops ─▶ the node's gRPC services, over a pipe
@@ -16,6 +16,7 @@ mod mcp;
 mod nodes;
 mod oidc;
 mod refusal;
+mod v1;
 mod visitor;
 
 use std::sync::Arc;
@@ -152,6 +153,7 @@ impl Web {
             .route("/api/events", get(events::stream))
             .route("/api/nodes", get(nodes::list))
             .route("/api/joins", post(nodes::joins))
+            .merge(v1::router())
             .merge(legacy_api::router())
             .route("/mcp", any(mcp::serve))
             .route_layer(DefaultBodyLimit::max(BODY_BYTES_MAX))

@@ -3,7 +3,8 @@
 use axum::Json;
 use axum::http::{HeaderValue, StatusCode, header};
 use axum::response::{IntoResponse, Response};
-use serde_json::json;
+use serde::Serialize;
+use utoipa::ToSchema;
 use zyflow_api::ApiError;
 use zyflow_sdk::Failure;
 use zyflow_sdk::{ClientError, Code, Exit};
@@ -13,6 +14,18 @@ pub(crate) struct Refusal {
     status: StatusCode,
     pub(crate) code: Code,
     pub(crate) message: String,
+}
+
+/// Why a request failed.
+#[derive(Serialize, ToSchema)]
+#[schema(as = Error)]
+pub(crate) struct ErrorBody {
+    /// Always false.
+    success: bool,
+    /// A stable code for programs, such as `E-STALE`.
+    code: &'static str,
+    /// What happened, and what to do next.
+    error: String,
 }
 
 impl Refusal {
@@ -28,9 +41,13 @@ impl Refusal {
         Self { status, code, message: message.into() }
     }
 
+    pub(crate) fn with_status(self, status: StatusCode) -> Self {
+        Self { status, ..self }
+    }
+
     /// Where it is the token itself that is refused: signing in again may help.
     pub(crate) fn of_token(self) -> Self {
-        if self.code == Code::Denied { Self { status: StatusCode::UNAUTHORIZED, ..self } } else { self }
+        if self.code == Code::Denied { self.with_status(StatusCode::UNAUTHORIZED) } else { self }
     }
 }
 
@@ -54,7 +71,7 @@ impl From<ApiError> for Refusal {
 
 impl IntoResponse for Refusal {
     fn into_response(self) -> Response {
-        let body = json!({ "success": false, "code": self.code.as_str(), "error": self.message });
+        let body = ErrorBody { success: false, code: self.code.as_str(), error: self.message };
         let mut response = (self.status, Json(body)).into_response();
         if self.status == StatusCode::UNAUTHORIZED {
             response.headers_mut().insert(header::WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));

@@ -130,6 +130,31 @@ pub struct RequestId {
     pub seq: u64,
 }
 
+/// Marks the session of an idempotency key. An opened session would get such an id only after 2^42 revisions.
+const KEYED_BIT: u64 = 1 << 62;
+
+impl SessionId {
+    pub(crate) fn is_keyed(self) -> bool {
+        self.0.to_u64() >= KEYED_BIT
+    }
+}
+
+impl RequestId {
+    /// The id of a request with an idempotency key, which needs no open session. Since level 5.
+    ///
+    /// The session is a hash of the key, and the number a hash of the request. Only an accepted command uses up the
+    /// key. `CloseSession` looks the key up without using it.
+    #[must_use]
+    pub fn keyed(key: &[u8], request: &[u8]) -> Self {
+        let hash = |bytes| {
+            let mut prefix = [0; 8];
+            blake3::Hasher::new().update(bytes).finalize_xof().fill(&mut prefix);
+            u64::from_be_bytes(prefix) >> 2 | KEYED_BIT
+        };
+        Self { session: SessionId(EventId(hash(key))), seq: hash(request) }
+    }
+}
+
 /// Cluster time in milliseconds since 1970-01-01T00:00:00Z: stamped by the leader, never going back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClusterTime(pub u64);

@@ -9,6 +9,7 @@
 //!   level 3   rights: Kind::Principal, Body::SetRights and Checked, when rights changed last in the machine's header
 //!   level 4   Body::Forget, conflicts, comments and points that are said anew, when something was forgotten last in the machine's header,
 //!             packed rows in the tables
+//!   level 5   idempotency keys: sessions that open with their first accepted command
 //! ```
 //!
 //! Rules, for whoever adds a command, a field, a limit, a rule of deciding or a text that the machine makes:
@@ -29,7 +30,7 @@ impl Level {
     /// What the first release knows, and what a state has that says nothing.
     pub const FIRST: Self = Self(1);
     /// The highest that this program knows.
-    pub const NEWEST: Self = Self(4);
+    pub const NEWEST: Self = Self(5);
 }
 
 impl Default for Level {

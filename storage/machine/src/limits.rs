@@ -127,6 +127,9 @@ pub const SESSION_BYTES_MAX: usize = 1 << 20;
 /// Sessions at once; opening one more closes the one that was idle longest. With small outcomes and full windows about 100 MB.
 pub const SESSIONS_MAX: usize = 8_192;
 
+/// Idempotency keys that are remembered, beside the sessions: a day of one write every 1.3 seconds.
+pub const IDEMPOTENCY_KEYS_MAX: usize = 65_536;
+
 /// Entries after which an unused session expires: half an hour under full load, months on a quiet cluster.
 pub const SESSION_IDLE_REVISIONS: u64 = 1 << 22;
 

@@ -188,10 +188,12 @@ impl Machine {
 
     fn step<V: View>(&mut self, scratch: &mut Scratch<'_, V>, command: &Command) -> Result<Outcome, V::Error> {
         let revision = scratch.revision();
+        let key = command.request.filter(|id| self.level >= Level(5) && id.session.is_keyed() && id.seq > 0);
         if let Some(request) = command.request
             && !is_planted(Bug::RetryDoneTwice)
         {
-            match self.sessions.look_up(request, revision) {
+            let look_up = if key.is_some() { Sessions::look_up_key } else { Sessions::look_up };
+            match look_up(&mut self.sessions, request, revision) {
                 Seen::Never => {}
                 Seen::Before(outcome) => return Ok(Outcome::Duplicate(Box::new(outcome))),
                 Seen::Refused(reject) => return Ok(Outcome::Rejected(reject)),
@@ -223,7 +225,9 @@ impl Machine {
         } else {
             scratch.undo()?;
         }
-        if let Some(request) = command.request
+        if let Some(key) = key.filter(|_| *body != Body::CloseSession) {
+            self.sessions.remember_key(key, &outcome);
+        } else if let Some(request) = command.request
             && !is_for_another_entry(&outcome)
         {
             self.sessions.remember(request, revision, &outcome);

@@ -14,7 +14,7 @@ mod outcomes;
 use crate::digest::Digest;
 use crate::format::{self, FormatError, SESSION_FORMAT};
 use crate::id::{RequestId, Revision, SessionId};
-use crate::limits::{SESSION_BYTES_MAX, SESSION_IDLE_REVISIONS, SESSION_WINDOW, SESSIONS_MAX};
+use crate::limits::{IDEMPOTENCY_KEYS_MAX, SESSION_BYTES_MAX, SESSION_IDLE_REVISIONS, SESSION_WINDOW, SESSIONS_MAX};
 use crate::outcome::{Outcome, Reject};
 use outcomes::Outcomes;
 use serde::{Deserialize, Serialize};
@@ -39,6 +39,8 @@ pub(crate) struct Sessions {
     live: BTreeMap<SessionId, Session>,
     /// Each one by [`Session::queued`]. A use doesn't move it: that is made up for when it comes first, see [`Sessions::close_first_if_idle`].
     by_use: BTreeSet<(Revision, SessionId)>,
+    /// The same queue for idempotency keys, so that keys and sessions never evict each other.
+    keys_by_use: BTreeSet<(Revision, SessionId)>,
     /// Changed since [`Sessions::take_dirty`].
     dirty: BTreeSet<SessionId>,
     /// Changed since [`Sessions::settle`]. They are hashed once for an entry, however many of its commands are theirs.
@@ -67,11 +69,12 @@ impl Sessions {
 
     /// Opens a session; past [`SESSIONS_MAX`] the one that was idle longest makes room.
     pub(crate) fn open(&mut self, id: SessionId, revision: Revision) {
-        while self.live.len() >= SESSIONS_MAX {
-            self.close_first_if_idle();
+        let limit = if id.is_keyed() { IDEMPOTENCY_KEYS_MAX } else { SESSIONS_MAX };
+        while self.queue(id.is_keyed()).len() >= limit {
+            self.close_first_if_idle(id.is_keyed());
         }
         self.unsettled.push(id);
-        self.by_use.insert((revision, id));
+        self.queue(id.is_keyed()).insert((revision, id));
         self.dirty.insert(id);
         self.live.insert(id, Session { last_used: revision, queued: revision, is_dirty: true, ..Session::default() });
     }
@@ -79,7 +82,7 @@ impl Sessions {
     /// Forgets a session.
     pub(crate) fn close(&mut self, id: SessionId) {
         if let Some(session) = self.live.remove(&id) {
-            self.by_use.remove(&(session.queued, id));
+            self.queue(id.is_keyed()).remove(&(session.queued, id));
             self.digest = self.digest.remove(session.summand.unwrap_or_default());
             self.dirty.insert(id);
         }
@@ -87,21 +90,28 @@ impl Sessions {
 
     /// Forgets the sessions that were idle for [`SESSION_IDLE_REVISIONS`] at `revision`.
     pub(crate) fn sweep(&mut self, revision: Revision) {
-        while let Some(&(queued, _)) = self.by_use.first()
-            && queued.0.saturating_add(SESSION_IDLE_REVISIONS) < revision.0
-        {
-            self.close_first_if_idle();
+        for is_keyed in [false, true] {
+            while let Some(&(queued, _)) = self.queue(is_keyed).first()
+                && queued.0.saturating_add(SESSION_IDLE_REVISIONS) < revision.0
+            {
+                self.close_first_if_idle(is_keyed);
+            }
         }
+    }
+
+    fn queue(&mut self, is_keyed: bool) -> &mut BTreeSet<(Revision, SessionId)> {
+        if is_keyed { &mut self.keys_by_use } else { &mut self.by_use }
     }
 
     /// Closes the first session of the queue, or moves it back if it was used meanwhile. No session was last used before it was queued, so only
     /// the one that was idle longest is ever closed, also on a node that has made its queue anew at a start.
-    fn close_first_if_idle(&mut self) {
-        let (queued, id) = self.by_use.pop_first().expect("invariant: every live session is queued");
+    fn close_first_if_idle(&mut self, is_keyed: bool) {
+        let (queued, id) = self.queue(is_keyed).pop_first().expect("invariant: every live session is queued");
         match self.live.get_mut(&id).filter(|session| session.last_used != queued) {
             Some(used) => {
                 used.queued = used.last_used;
-                self.by_use.insert((used.queued, id));
+                let requeued = (used.queued, id);
+                self.queue(is_keyed).insert(requeued);
             }
             None => self.close(id),
         }
@@ -121,6 +131,26 @@ impl Sessions {
     /// Keeps the first answer to `request`. Nothing where its session is closed by now.
     pub(crate) fn remember(&mut self, request: RequestId, revision: Revision, outcome: &Outcome) {
         self.change(request.session, revision, |session| session.remember(request.seq, revision, outcome));
+    }
+
+    /// Whether an idempotency key ([`RequestId::keyed`]) was used before.
+    pub(crate) fn look_up_key(&mut self, request: RequestId, revision: Revision) -> Seen {
+        match self.live.get(&request.session) {
+            None => Seen::Never,
+            Some(session) if session.highest == request.seq => self.look_up(request, revision),
+            Some(_) => Seen::Refused(Reject::Invalid(
+                "the idempotency key was used for a different request: use a new key".to_owned(),
+            )),
+        }
+    }
+
+    /// Uses up an idempotency key if its command was accepted. To bound memory, only the first created id is kept.
+    pub(crate) fn remember_key(&mut self, request: RequestId, outcome: &Outcome) {
+        if let &Outcome::Accepted { revision, ref created } = outcome {
+            let created = created.iter().copied().take(1).collect();
+            self.open(request.session, revision);
+            self.remember(request, revision, &Outcome::Accepted { revision, created });
+        }
     }
 
     /// Every session that changed since the last call, with its bytes; `None` = closed or expired: delete it.
@@ -143,7 +173,7 @@ impl Sessions {
         for (id, bytes) in saved {
             let session = Session::restore(&bytes)?;
             sessions.unsettled.push(id);
-            sessions.by_use.insert((session.queued, id));
+            sessions.queue(id.is_keyed()).insert((session.queued, id));
             if sessions.live.insert(id, session).is_some() {
                 return Err(FormatError::Inconsistent { what: WHAT, why: "it is there twice" });
             }

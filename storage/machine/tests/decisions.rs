@@ -23,8 +23,8 @@ fn at_level(level: Level) -> Machine {
     }
     let first = machine.save().header;
     let level = u8::try_from(level.0).unwrap();
-    // Behind the rest each level since the third says when one more thing happened last: never.
-    let never = vec![0; usize::from(level).saturating_sub(2)];
+    // Behind the rest levels 3 and 4 each say when one more thing happened last: never.
+    let never = vec![0; usize::from(level.min(4)).saturating_sub(2)];
     let header = [&[1, 0, level], &first[2..], &never[..]].concat();
     Machine::restore(&header, std::iter::empty()).unwrap()
 }
@@ -58,6 +58,7 @@ fn every_level_decides_as_it_always_did() {
         include_str!("decisions/level-2.txt"),
         include_str!("decisions/level-3.txt"),
         include_str!("decisions/level-4.txt"),
+        include_str!("decisions/level-5.txt"),
     ];
     assert_eq!(frozen.len(), usize::from(Level::NEWEST.0), "a new level needs its file");
     for (level, frozen) in (1..).map(Level).zip(frozen) {

@@ -9,6 +9,7 @@ mod wish;
 mod compat;
 mod decisions;
 mod groups;
+mod idempotency;
 mod laws;
 mod limits;
 mod restore;

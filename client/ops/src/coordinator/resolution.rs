@@ -13,20 +13,21 @@ use zyflow_spec::{BlockKind, Target, move_task, parse, reworded, row_of_table};
 
 use super::Change;
 
-/// Which value shall stand.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// The value that resolves a conflict.
+#[derive(Clone, Debug, PartialEq, Eq, serde::Deserialize, utoipa::ToSchema)]
+#[serde(rename_all = "kebab-case")]
 pub enum Take {
-    /// The one that stands now.
+    /// The current value.
     Current,
-    /// The recorded one that doesn't stand.
+    /// The recorded value that is not the current one.
     Other,
-    /// The one that both sides started from.
+    /// The value before both edits.
     Base,
-    /// The file's.
+    /// The saved file's value.
     Spec,
-    /// The cluster's.
+    /// The cluster's value.
     Runtime,
-    /// These words.
+    /// This text.
     Text(String),
 }
 

@@ -1,4 +1,4 @@
-//! Which files a project syncs if none are named: the layouts that tools for specifications use, and one folder deeper, where a large change has parts.
+//! The default file patterns of a project: the layouts of common planning tools, and one folder deeper.
 
 /// The globs, relative to a checkout's root.
 pub const DEFAULT_FILES: [&str; 9] = [

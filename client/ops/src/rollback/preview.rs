@@ -1,4 +1,4 @@
-//! What a rollback would do: each change's text and fields now, held against those of then. Reads only.
+//! Previews a rollback by comparing each change's text and fields at two revisions.
 
 use std::collections::{BTreeMap, BTreeSet};
 

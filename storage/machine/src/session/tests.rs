@@ -172,3 +172,22 @@ fn damaged_sessions_are_refused() {
         assert!(Session::restore(&bytes[..end]).is_err(), "{end} bytes of {} were enough", bytes.len());
     }
 }
+
+#[test]
+fn idempotency_keys_evict_only_the_oldest_key() {
+    let (mut sessions, id) = (Sessions::default(), session(1, 0));
+    sessions.open(id, Revision(1));
+    let key = |number: u64| RequestId::keyed(&number.to_be_bytes(), b"request");
+    for revision in (2..).take(IDEMPOTENCY_KEYS_MAX + 1) {
+        sessions.remember_key(key(revision), &outcome(revision, 3));
+    }
+    let later = Revision(100_000);
+    assert_eq!(sessions.look_up_key(key(2), later), Seen::Never);
+    assert_eq!(sessions.look_up_key(key(3), later), Seen::Before(outcome(3, 1)));
+    assert_eq!(ask(&mut sessions, id, 1, later.0), Seen::Never, "the session is still open");
+
+    let mut restarted = Sessions::restore(sessions.save()).unwrap();
+    assert_eq!(restarted.digest(), sessions.digest());
+    restarted.sweep(Revision(later.0 + SESSION_IDLE_REVISIONS + 1));
+    assert_eq!(restarted.digest(), Digest::ZERO);
+}
