@@ -118,7 +118,8 @@ async fn a_worker_claims_and_finishes_a_task_and_the_file_follows() -> anyhow::R
 
     let new = json!({ "change": "api", "title": "Old", "status": "done", "blocked_by": ["api#1.1"] });
     assert_eq!(api.ok("POST /tasks", new).await?["blocked_by"], json!([tasks[0]]));
-    until("the file", || text(&harness.file(1, PATH)) == format!("- [x] -v works\n{PLAN}- [x] Old\n")).await
+    // The path makes this a spec-kit file, which has capital ticks.
+    until("the file", || text(&harness.file(1, PATH)) == format!("- [X] -v works\n{PLAN}- [X] Old\n")).await
 }
 
 #[tokio::test]
