@@ -3,6 +3,8 @@
 //! A handler extracts a request, calls `zyflow-ops` and returns its result. The routes and the OpenAPI document are
 //! generated together, from the handlers and their types. docs/http.md describes the conventions.
 
+#![expect(unused_qualifications, reason = "`utoipa::path` generates them for `params`")]
+
 mod claims;
 mod conflicts;
 mod events;
