@@ -90,8 +90,8 @@ declare -A build_parts=(
   [node-libraries]="100 debug/deps/libredis-*.rlib"
   [programs]="150 debug/zyflowd"
   [tests]="660 debug/test-report"
-  [optimized-client]="310 install/debug/zyflow"
-  [optimized-node]="370 install/debug/zyflowd"
+  [optimized-client]="220 install/debug/zyflow"
+  [optimized-node]="300 install/debug/zyflowd"
 )
 # estimate PART...: prints how long those parts take that have never been built.
 estimate() {
@@ -430,7 +430,7 @@ cmd_help() {
 ./x fuzz [S]        libFuzzer over parse, diff and merge, S seconds each (60)
 ./x chaos [S] [N]   nodes are killed for S seconds (30), from seed N on (1); watch S N: what watchers are told of it
 ./x chaos test ...  any fault and workload: docs/chaos.md
-./x selftest        fourteen bugs are planted in the nodes, and each has to be found by the checks of `./x chaos`
+./x selftest        fifteen bugs are planted in the nodes, and each has to be found by the checks of `./x chaos`
 ./x setup           only installs what is missing
 HELP
 }

@@ -114,7 +114,11 @@ async fn a_worker_claims_and_finishes_a_task_and_the_file_follows() -> anyhow::R
     assert_eq!(json!([done["due"], done["priority"], done["labels"]]), json!([null, "high", ["-x"]]));
     assert_eq!(api.column(&format!("/tasks/{id}/comments"), "text").await?, ["- fixed"]);
     assert!(api.ok(&format!("DELETE /tasks/{id}/claim?holder=bot"), Value::Null).await?["claim"].is_null());
-    assert_eq!(api.get(&format!("/tasks/{id}?at={}", claimed["version"])).await?, claimed);
+    let past = api.get(&format!("/tasks/{id}?at={}", claimed["version"])).await?;
+    assert_eq!(past["status"], "in-progress");
+    for (field, value) in past.as_object().into_iter().flatten() {
+        assert_eq!(*value, claimed[field], "{field}");
+    }
 
     let new = json!({ "change": "api", "title": "Old", "status": "done", "blocked_by": ["api#1.1"] });
     assert_eq!(api.ok("POST /tasks", new).await?["blocked_by"], json!([tasks[0]]));
@@ -191,5 +195,20 @@ async fn pages_neither_skip_nor_repeat_while_the_list_changes() -> anyhow::Resul
         assert!(events.len() > 1, "{list}");
         assert_eq!(events, api.column(&list, "event").await?, "{list}");
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn each_token_is_a_worker_and_its_clients_differ_by_claim_id() -> anyhow::Result<()> {
+    let World { harness, api, tasks, .. } = World::start(1).await?;
+    let second = Api::new(&harness, &["--role", "member"])?;
+    let (claim, patch) = (format!("/tasks/{}/claim", tasks[0]), format!("PATCH /tasks/{}", tasks[0]));
+    let lost = api.ok("POST /claims", json!({ "change": "api" })).await?;
+    second.fails(&format!("PUT {claim}"), Value::Null, "409 E-CLAIMED").await?;
+    second.ok(&format!("DELETE {claim}?holder={}", string(&lost["claim"]["holder"])), Value::Null).await?;
+    assert_eq!(api.get("/queue?change=api").await?["next"], lost["id"]);
+    assert_eq!(api.ok("POST /claims", json!({ "change": "api" })).await?["id"], lost["id"]);
+    api.fails(&patch, json!({ "status": "done", "claim_id": lost["claim_id"] }), "409 E-CLAIMED").await?;
+    assert!(string(&second.ok(&patch, json!({ "status": "done" })).await?["warning"]).contains("another worker"));
     Ok(())
 }

@@ -23,6 +23,7 @@ mod overload;
 mod own_files;
 mod past;
 mod permissions;
+mod queue;
 mod reads;
 mod released;
 mod rights;

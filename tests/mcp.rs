@@ -27,8 +27,17 @@ struct Agent {
 
 impl Agent {
     async fn start(profile: &Path) -> anyhow::Result<Self> {
+        Self::with(profile, &[]).await
+    }
+
+    async fn with(profile: &Path, options: &[&str]) -> anyhow::Result<Self> {
         let mut command = tokio::process::Command::new(binary("zyflow")?);
-        command.arg("--profile").arg(profile).arg("mcp");
+        command
+            .arg("--profile")
+            .arg(profile)
+            .arg("mcp")
+            .args(options)
+            .env("XDG_STATE_HOME", profile.with_file_name("state"));
         let client = ().serve(TokioChildProcess::new(command)?).await?;
         Ok(Self { client, read: 0 })
     }
@@ -75,8 +84,11 @@ async fn an_agent_finds_claims_works_finishes_and_is_refused_what_it_may_not_do(
     let mut ann = Agent::start(&profile_of(&harness, "ann", &[1])?).await?;
     let tools = ann.client.list_all_tools().await?;
     let names: Vec<&str> = tools.iter().map(|tool| tool.name.as_ref()).collect();
-    assert_eq!(names, ["task_next", "task_get", "task_find", "task_update", "task_add"]);
+    assert_eq!(names, ["task_next", "task_get", "task_find", "task_update", "task_add", "plan_get"]);
     let cost = serde_json::to_string(&tools)?.len();
+    assert!(cost / 3 < 2_000, "{cost} characters may be over 2,000 tokens");
+    let mut properties = tools.iter().filter_map(|tool| tool.input_schema["properties"].as_object()).flatten();
+    assert!(properties.all(|(_, schema)| schema["type"].is_string()), "some models refuse a schema without a type");
 
     ann.does("task_find", json!({ "text": "index" }), &["todo", "add-search#1.1 Write the index"]).await?;
     let next = ann.does("task_next", json!({ "change": "add-search" }), &["in-progress", "claimed by: ann"]).await?;
@@ -134,5 +146,54 @@ async fn simultaneous_agents_of_one_profile_get_different_tasks() -> anyhow::Res
     let responses = try_join_all(requests).await?;
     let ids: BTreeSet<_> = responses.iter().filter_map(|text| text.split_whitespace().next()).collect();
     assert_eq!(ids.len(), AGENTS, "{responses:#?}");
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_claim_lives_as_long_as_its_process_and_can_be_resumed() -> anyhow::Result<()> {
+    let harness = crate::queue::yard().await?;
+    let profile = harness.cluster.layout().profile();
+    let (mut first, mut other) = (Agent::start(&profile).await?, Agent::start(&profile).await?);
+    let next = json!({ "project": "yard", "request_id": "r1", "change": "", "claim": null });
+    let text = first.does("task_next", next.clone(), &["#T001", "section: Phase 1", "specs/ferry/spec.md"]).await?;
+    let id = text.lines().find_map(|line| line.strip_prefix("claim_id: ")).context("a claim id")?;
+    first.does("task_next", next.clone(), &["#T001", id]).await?;
+    other.does("task_next", next, &["no task can be started", "1 claimed"]).await?;
+    for claim in [true, false] {
+        other.refuses("task_update", json!({ "task": "ferry#T001", "claim": claim }), &["E-CLAIMED"]).await?;
+    }
+
+    first.client.cancel().await?;
+    let mut restarted = Agent::with(&profile, &["--lease", "1s"]).await?;
+    restarted.does("task_update", json!({ "task": "ferry#T001", "claim": true }), &[id]).await?;
+    let expiry = || harness.json(&["task", "show", "ferry#T001"]).ok().map(|task| task["claim"]["until"].clone());
+    let resumed = expiry();
+    until("the claim is renewed", || expiry() != resumed).await?;
+    restarted.client.cancel().await?;
+    harness.json(&["task", "next", "--project", "yard", "--wait", "30s"])?;
+    other.does("task_next", json!({ "project": "yard" }), &["#T001", "abandoned by"]).await?;
+    other
+        .refuses("task_update", json!({ "task": "ferry#T001", "status": "done", "claim_id": id }), &["E-CLAIMED"])
+        .await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn empty_arguments_erase_nothing_and_clear_does() -> anyhow::Result<()> {
+    let harness = crate::queue::yard().await?;
+    let mut agent = Agent::start(&harness.cluster.layout().profile()).await?;
+    let task = "ferry#T002";
+    let fields = || {
+        harness
+            .json(&["task", "show", task])
+            .map(|task| json!([task["note"], task["priority"], task["blocked_by"] != json!([])]))
+    };
+    let set = json!({ "task": task, "title": "Launch at dawn", "note": "tide", "priority": "high", "blocked_by": ["ferry#T001"] });
+    agent.does("task_update", set, &["Launch at dawn"]).await?;
+    let blank = json!({ "task": task, "status": "review", "title": " ", "note": "", "priority": null, "blocked_by": [""], "clear": [] });
+    agent.does("task_update", blank, &["review"]).await?;
+    assert_eq!(fields()?, json!(["tide", "high", true]));
+    agent.does("task_update", json!({ "task": task, "clear": ["note", "priority", "blocked_by"] }), &["set"]).await?;
+    assert_eq!(fields()?, json!(["", null, false]));
+    agent.does("plan_get", json!({ "change": "ferry" }), &["## Phase 2: Launch\n\n- [ ] T002 Launch at dawn"]).await?;
     Ok(())
 }

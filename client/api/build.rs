@@ -5,9 +5,10 @@ use std::path::Path;
 
 use prost::Message;
 
-const PROTOS: [&str; 10] = [
+const PROTOS: [&str; 11] = [
     "proto/zyflow/v1/types.proto",
     "proto/zyflow/v1/propose.proto",
+    "proto/zyflow/v1/queue.proto",
     "proto/zyflow/v1/query.proto",
     "proto/zyflow/v1/watch.proto",
     "proto/zyflow/v1/replay.proto",
@@ -22,8 +23,12 @@ fn main() -> Result<(), Box<dyn Error>> {
     println!("cargo::rerun-if-changed=proto");
     let descriptors = protox::compile(PROTOS, ["proto"])?;
     std::fs::write(Path::new(&std::env::var("OUT_DIR")?).join("descriptors.bin"), descriptors.encode_to_vec())?;
-    let large = ["task", "conflict", "found"].map(|answer| format!(".zyflow.v1.QueryResponse.answer.{answer}"));
+    let large =
+        ["task", "conflict", "found", "queue"].map(|answer| format!(".zyflow.v1.QueryResponse.answer.{answer}"));
     let builder = large.into_iter().fold(tonic_prost_build::configure(), tonic_prost_build::Builder::boxed);
-    builder.compile_fds(descriptors)?;
+    builder
+        .boxed(".zyflow.v1.ProposeRequest.extension")
+        .boxed(".zyflow.v1.QueryRequest.query.queue")
+        .compile_fds(descriptors)?;
     Ok(())
 }

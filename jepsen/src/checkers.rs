@@ -6,7 +6,7 @@
 //! | `versions` | register | each read has the newest value before its revision |
 //! | `linearizable` | register | there is an order that explains all answers, found without looking at revisions |
 //! | `serializable` | append | the same for transactions, by their dependencies ([`adya`]) |
-//! | `set`, `watch`, `claims`, `bank`, `files`, `rights` | of that name | see their modules |
+//! | `set`, `watch`, `claims`, `queue`, `bank`, `files`, `rights` | of that name | see their modules |
 //! | `identity` | files | a task keeps its id and its note, whatever happens to its line |
 //! | `available` | all | answers come again soon after each fault; not asked where there was none |
 //! | `coverage` | all | there were operations of each kind, and faults that did something: without them nothing was shown |
@@ -25,6 +25,7 @@ mod identity;
 mod linearizable;
 mod operations;
 mod order;
+mod queue;
 mod rights;
 mod set;
 mod versions;
@@ -103,10 +104,11 @@ pub fn check(entries: &[Entry]) -> Vec<Verdict> {
     if !register.is_empty() {
         verdicts.extend([versions::check(&register), linearizable::check(&register)]);
     }
-    let checkers: [(&str, Checker); 5] = [
+    let checkers: [(&str, Checker); 6] = [
         ("append", append::check),
         ("set", set::check),
         ("claims", claims::check),
+        ("queue", queue::check),
         ("bank", bank::check),
         ("rights", rights::check),
     ];

@@ -1,4 +1,4 @@
-//! What the clients of a run do: eight workloads, all at once, each with workers of its own.
+//! What the clients of a run do: several workloads, all at once, each with workers of its own.
 //!
 //! A workload asks the cluster by its public client library, and writes down what it asked and what it was answered. Whether the answers are
 //! right is for the checkers to say: nothing here compares anything. What stands in a history is said by the module of each workload.
@@ -11,6 +11,7 @@ mod append;
 mod bank;
 mod claims;
 mod files;
+mod queue;
 mod register;
 mod rights;
 mod scene;
@@ -27,6 +28,7 @@ use serde::{Deserialize, Serialize};
 use tokio::task::JoinSet;
 
 pub(crate) use files::{TOKEN, has_git};
+pub(crate) use queue::QueueLog;
 pub use scene::{Folder, NodeClients, Person, Scene};
 
 /// A workload.
@@ -49,6 +51,8 @@ pub enum Workload {
     Files,
     /// Rights that are given and taken.
     Rights,
+    /// Fifty workers drain a plan. Runs only if it is named.
+    Queue,
 }
 
 /// A workload that has begun.
@@ -60,7 +64,7 @@ pub struct Running {
 }
 
 impl Workload {
-    /// All of them.
+    /// Those that run by default.
     pub const ALL: [Self; 8] =
         [Self::Register, Self::Append, Self::Set, Self::Watch, Self::Claims, Self::Bank, Self::Files, Self::Rights];
 
@@ -76,6 +80,7 @@ impl Workload {
             Self::Bank => "bank",
             Self::Files => "files",
             Self::Rights => "rights",
+            Self::Queue => "queue",
         }
     }
 
@@ -84,7 +89,7 @@ impl Workload {
         match self {
             Self::Register => 6,
             Self::Append | Self::Set | Self::Bank | Self::Watch => 3,
-            Self::Claims | Self::Files | Self::Rights => 2,
+            Self::Claims | Self::Files | Self::Rights | Self::Queue => 2,
         }
     }
 
@@ -103,7 +108,8 @@ impl Workload {
             | Self::Claims
             | Self::Bank
             | Self::Files
-            | Self::Rights => None,
+            | Self::Rights
+            | Self::Queue => None,
         }
     }
 
@@ -121,6 +127,7 @@ impl Workload {
             Self::Claims => Box::pin(claims::start(scene)).await,
             Self::Bank => Box::pin(bank::start(scene)).await,
             Self::Files => Box::pin(files::start(scene)).await,
+            Self::Queue => Box::pin(queue::start(scene)).await,
             Self::Rights => Ok(rights::start(scene)),
         }
     }

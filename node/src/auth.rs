@@ -78,6 +78,12 @@ struct Shown {
 }
 
 impl Asker {
+    /// The caller's worker id. A program's token is a worker, unless the client names one.
+    pub(crate) fn worker(&self, named: String) -> String {
+        let token = self.token.filter(|token| token.kind == TokenKind::Program && named.is_empty());
+        token.map_or(named, |token| format!("token-{}", token.number))
+    }
+
     /// The holder of a certificate.
     #[must_use]
     pub fn of(holder: &Holder, is_near: bool) -> Self {

@@ -73,7 +73,7 @@ impl LoneNode {
 
     /// Proposes what must be accepted; its revision, and what it created.
     pub(crate) async fn run(&self, body: Body) -> (Revision, Vec<RecordId>) {
-        let command = Command { request: None, author: Author::default(), body };
+        let command = Command { request: None, author: Author::default(), body, extension: None };
         let outcome = self.consensus.propose(command, Instant::now() + PATIENCE).await.unwrap();
         let Outcome::Accepted { revision, created } = outcome else { panic!("not accepted: {outcome:?}") };
         (revision, created)

@@ -234,7 +234,7 @@ impl Consensus {
     /// No outcome by the deadline. The error says whether the command may have happened; if so, propose it again only with
     /// the same request id.
     pub async fn propose(&self, command: Command, deadline: Instant) -> Result<Outcome, ProposeError> {
-        let (needed, level) = (command.body.since(), self.level());
+        let (needed, level) = (command.since(), self.level());
         if needed > level {
             return Err(ProposeError::Level { needed, level });
         }

@@ -133,7 +133,7 @@ impl Consensus {
     pub async fn raise_level(&self, to: Level, deadline: Instant) -> Result<Outcome, ProposeError> {
         let shared = &self.inner.shared;
         let author = Author { name: format!("node {}", shared.config.node_id), clock_ms: shared.peers.now_ms() };
-        self.submit(Command { request: None, author, body: Body::RaiseLevel { to } }, deadline).await
+        self.submit(Command { request: None, author, body: Body::RaiseLevel { to }, extension: None }, deadline).await
     }
 }
 

@@ -46,6 +46,7 @@ mod pinned;
 mod pool;
 mod purge;
 mod query;
+mod queue;
 mod ranges;
 mod read;
 mod recorded;
@@ -68,7 +69,7 @@ use tokio::sync::{broadcast, mpsc, watch};
 use zyflow_crypto::LocalKey;
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::outcome::Outcome;
-use zyflow_machine::record::{Kind, Retention};
+use zyflow_machine::record::{Retention, RowKind};
 use zyflow_machine::{Digest, Level};
 use zyflow_stdx::error_chain;
 
@@ -214,7 +215,7 @@ impl Tables {
     ///
     /// # Errors
     /// A thread panicked before.
-    pub fn has_children_at_hand(&self, kind: Kind, parent: RecordId) -> Result<bool, TablesError> {
+    pub fn has_children_at_hand(&self, kind: RowKind, parent: RecordId) -> Result<bool, TablesError> {
         Ok(self.shared.overlay()?.has_family((kind, parent)))
     }
 

@@ -174,7 +174,7 @@ impl Client {
         self.seq += 1;
         let request = self.session.map(|session| RequestId { session, seq: self.seq });
         let author = Author { name: format!("client {}", self.number), clock_ms: 0 };
-        let command = Command { request, author, body: body.clone() };
+        let command = Command { request, author, body: body.clone(), extension: None };
         loop {
             let patience = self.patience();
             let (reply, answered) = oneshot::channel();

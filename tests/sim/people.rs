@@ -139,7 +139,7 @@ impl People {
             for ask in asked {
                 self.facts.note(&format!("person {at} asks {:?} {:?}", ask.request, ask.body));
                 let author = Author { name: format!("person {at}"), clock_ms: 0 };
-                let command = Command { request: ask.request, author, body: ask.body.clone() };
+                let command = Command { request: ask.request, author, body: ask.body.clone(), extension: None };
                 let (reply, answer) = oneshot::channel();
                 machine.ask(Ask::Propose { command, patience: PATIENCE, reply });
                 self.asked.push((ask, answer));

@@ -60,7 +60,7 @@ impl Flood {
     /// # Errors
     /// Its stream has broken.
     pub fn send(&mut self, body: Body, due: Duration) -> anyhow::Result<()> {
-        let command = Command { request: None, author: Author::default(), body };
+        let command = Command { request: None, author: Author::default(), body, extension: None };
         // The number of a call is the time at which it was due.
         let call =
             Call { call: u64::try_from(due.as_micros())?, deadline: Some(self.patience), command, is_last: false };

@@ -89,7 +89,7 @@ impl Cluster for AgentCluster {
     async fn propose(&self, request: Option<RequestId>, body: Body, author: &str) -> Result<Outcome, ClusterError> {
         let clock_ms = zyflow_stdx::time::wall_clock_ms();
         let is_edit = !matches!(body, Body::OpenSession);
-        let command = Command { request, author: Author { name: author.to_owned(), clock_ms }, body };
+        let command = Command { request, author: Author { name: author.to_owned(), clock_ms }, body, extension: None };
         let client = self.client()?;
         // On the runtime that the connections live on.
         let deciding = self.runtime.spawn(async move { client.decide(&command, false, 0, PROPOSE_TIMEOUT).await });

@@ -154,6 +154,13 @@ impl Places {
         }
     }
 
+    /// The agent's checkouts, whether or not it is running; none if its list can't be read.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn bindings(&self) -> Vec<Binding> {
+        List::new(self.state.clone()).load().unwrap_or_default()
+    }
+
     /// Like [`Places::of`], but fails if the user has no home folder, instead of returning relative paths.
     #[doc(hidden)]
     pub fn try_of(profile: &Path, cluster: &str) -> Result<Self, NoHome> {

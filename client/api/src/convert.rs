@@ -7,6 +7,7 @@
 
 mod command;
 mod event;
+mod extension;
 mod ids;
 mod outcome;
 mod policy;

@@ -14,7 +14,7 @@
 
 pub mod convert;
 pub mod error;
-pub mod naming;
+pub use zyflow_stdx::naming;
 
 /// The generated code of package `zyflow.v1`.
 #[expect(

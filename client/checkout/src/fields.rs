@@ -18,9 +18,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use zyflow_machine::command::{BlockOp, BlockRef, Body, NewConflict, TaskField};
 use zyflow_machine::id::{RecordId, Revision};
+use zyflow_machine::limits::BLOCKED_BY_PER_TASK_MAX;
 use zyflow_machine::record::{ConflictClass, Policy, Priority, SettledBy, Settlement, Status, Strategy, TaskFields};
 use zyflow_spec::{
-    Block, BlockKind, Convention, Document, Known, State, TaskFacts, Urgency, detect, facts, parse, parse_known,
+    Block, BlockKind, Convention, Document, IdIndex, Known, State, TaskFacts, Urgency, detect, facts, parse,
+    parse_known,
 };
 
 use crate::plan::Proposal;
@@ -131,7 +133,7 @@ pub fn of_new(document: &Document, convention: &Convention) -> Vec<BlockOp> {
     ops
 }
 
-fn of_new_task(facts: &TaskFacts, block: &Block, target: BlockRef, ids: &BTreeMap<String, BlockRef>) -> Vec<BlockOp> {
+fn of_new_task(facts: &TaskFacts, block: &Block, target: BlockRef, ids: &IdIndex<BlockRef>) -> Vec<BlockOp> {
     let mut fields = said(facts);
     let status = facts.state.map(status_of).filter(|status| *status != first_status(block));
     fields.extend(status.map(TaskField::Status));
@@ -146,28 +148,13 @@ fn of_new_task(facts: &TaskFacts, block: &Block, target: BlockRef, ids: &BTreeMa
     ops
 }
 
-/// The part of an id by which references are compared: `Task 1.2`, `#1.2` and `1.2.` are one.
-fn id_key(id: &str) -> String {
-    let last = id.split_whitespace().next_back().unwrap_or(id);
-    last.trim_start_matches('#').trim_end_matches('.').to_lowercase()
+fn explicit_ids(facts: &[Option<TaskFacts>], refs: &[Option<BlockRef>]) -> IdIndex<BlockRef> {
+    facts.iter().zip(refs).filter_map(|(facts, target)| facts.as_ref()?.id.as_deref().zip(*target)).collect()
 }
 
-/// Which task an explicit id means; of a repeated one the first.
-fn explicit_ids(facts: &[Option<TaskFacts>], refs: &[Option<BlockRef>]) -> BTreeMap<String, BlockRef> {
-    let mut ids = BTreeMap::new();
-    for (facts, target) in facts.iter().zip(refs) {
-        if let (Some(id), Some(target)) = (facts.as_ref().and_then(|facts| facts.id.as_deref()), target) {
-            ids.entry(id_key(id)).or_insert(*target);
-        }
-    }
-    ids
-}
-
-/// The tasks that a task's text names as its blockers. A name that means no task of the file, or the task itself, is left out: the
-/// consistency report tells of it.
-fn named(facts: &TaskFacts, own: BlockRef, ids: &BTreeMap<String, BlockRef>) -> BTreeSet<BlockRef> {
-    let found = facts.blocked_by.iter().filter_map(|id| ids.get(&id_key(id)).copied());
-    found.filter(|target| *target != own).collect()
+/// The blockers that a task's text names in its own file. The queue resolves the others when it reads the text.
+fn named(facts: &TaskFacts, own: BlockRef, ids: &IdIndex<BlockRef>) -> BTreeSet<BlockRef> {
+    ids.blockers(&facts.blocked_by, own, BLOCKED_BY_PER_TASK_MAX)
 }
 
 /// What an edit of a text means for runtime fields.
@@ -228,7 +215,7 @@ fn of_known_task(
     id: RecordId,
     before: &TaskFacts,
     now: &TaskFacts,
-    ids: &BTreeMap<String, BlockRef>,
+    ids: &IdIndex<BlockRef>,
     changes: &mut FieldChanges,
 ) {
     let current = runtime.tasks.get(&id);

@@ -14,7 +14,7 @@ use zyflow_machine::id::{ClusterTime, EventId, RecordId, RequestId, Revision};
 use zyflow_machine::machine::Machine;
 use zyflow_machine::map_view::MapView;
 use zyflow_machine::outcome::{Outcome, Reject};
-use zyflow_machine::record::{Conflict, Kind, Project, Record, Restore, TaskFields};
+use zyflow_machine::record::{Conflict, Project, Record, Restore, RowKind, TaskFields};
 use zyflow_machine::view::View;
 use zyflow_spec::{Block, BlockKind, Content, Known};
 
@@ -57,20 +57,29 @@ impl Ledger {
         let revision = Revision(self.machine.revision().0 + 1);
         let is_session = body == Body::OpenSession;
         let author = Author { name: author.to_owned(), clock_ms: 0 };
-        let batch = Batch { stamped: ClusterTime(revision.0), commands: vec![Command { request, author, body }] };
+        let batch = Batch {
+            stamped: ClusterTime(revision.0),
+            commands: vec![Command { request, author, body, extension: None }],
+        };
         let effects = self.machine.apply(&self.view, revision, &batch).unwrap();
         self.view.commit_effects(&effects);
         for (row, _) in &effects.rows {
             match row.kind {
-                Kind::Change | Kind::Project => {
+                RowKind::Change | RowKind::Project => {
                     self.touched.push((revision, row.id));
                     // A change that was moved, or is there again, is a matter of the project's list.
-                    if matches!(row.fact, Fact::ChangeMoved { .. } | Fact::ChangeRestored { .. }) {
+                    if matches!(row.fact, Some(Fact::ChangeMoved { .. } | Fact::ChangeRestored { .. })) {
                         self.touched.push((revision, row.parent));
                     }
                 }
-                Kind::Block => self.touched.push((revision, row.parent)),
-                Kind::Conflict | Kind::Comment | Kind::Point | Kind::Retention | Kind::Restore | Kind::Principal => {}
+                RowKind::Block => self.touched.push((revision, row.parent)),
+                RowKind::Conflict
+                | RowKind::Comment
+                | RowKind::Point
+                | RowKind::Retention
+                | RowKind::Restore
+                | RowKind::Attachment
+                | RowKind::Principal => {}
             }
         }
         let outcome = effects.outcomes.into_iter().next().unwrap();
@@ -103,13 +112,14 @@ impl Ledger {
             | Record::Point(_)
             | Record::Retention(_)
             | Record::Restore(_)
+            | Record::Attachment(_)
             | Record::Principal(_) => None,
         });
         conflicts.collect()
     }
 
     /// Every record of a kind and parent, deleted ones included.
-    fn all(&self, kind: Kind, parent: RecordId) -> BTreeSet<RecordId> {
+    fn all(&self, kind: RowKind, parent: RecordId) -> BTreeSet<RecordId> {
         self.view.all(kind, parent).collect()
     }
 
@@ -117,7 +127,7 @@ impl Ledger {
         let stored = self.view.get_at(change, at).unwrap()?;
         let deleted = stored.record.is_none();
         let mut blocks = Vec::new();
-        for id in self.all(Kind::Block, change) {
+        for id in self.all(RowKind::Block, change) {
             let Some(stored) = self.view.get_at(id, at).unwrap() else { continue };
             let Some(Record::Block(block)) = &stored.record else { continue };
             let kind = BlockKind::try_from(block.kind).unwrap();
@@ -130,7 +140,7 @@ impl Ledger {
     }
 
     pub(crate) fn paths(&self, project: RecordId, at: Revision) -> Vec<(String, RecordId, bool)> {
-        let changes = self.all(Kind::Change, project).into_iter().filter_map(|id| {
+        let changes = self.all(RowKind::Change, project).into_iter().filter_map(|id| {
             let stored = self.view.get_at(id, at).unwrap()?;
             Some((String::from_utf8(stored.order.clone()).unwrap(), id, stored.record.is_none()))
         });
@@ -332,7 +342,7 @@ impl Cluster for Node {
 
     fn project(&self, name: &str) -> Result<Option<(RecordId, Project)>, ClusterError> {
         let ledger = self.ledger();
-        let Some(id) = ledger.view.find(Kind::Project, RecordId::ROOT, name.as_bytes()).unwrap() else {
+        let Some(id) = ledger.view.find(RowKind::Project, RecordId::ROOT, name.as_bytes()).unwrap() else {
             return Ok(None);
         };
         let stored = ledger.view.get_at(id, *self.applied.borrow()).unwrap();
@@ -361,7 +371,7 @@ impl Cluster for Node {
 
     fn tasks(&self, change: RecordId) -> Result<BTreeMap<RecordId, TaskFields>, ClusterError> {
         let ledger = self.ledger();
-        let blocks = ledger.all(Kind::Block, change).into_iter();
+        let blocks = ledger.all(RowKind::Block, change).into_iter();
         let at = *self.applied.borrow();
         let task = |id: RecordId| match ledger.view.get_at(id, at).unwrap()?.record.clone()? {
             Record::Block(block) => Some((id, *block.task?)),

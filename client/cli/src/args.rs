@@ -59,7 +59,7 @@ pub(super) enum Command {
     /// Print what coding agents need to know to work on tasks, for your AGENTS.md.
     AgentGuide,
     /// Offer tasks to a coding agent as tools, by the Model Context Protocol over standard input and output.
-    Mcp,
+    Mcp(crate::mcp::McpArgs),
     /// Collect what a maintainer needs to find a fault.
     #[command(subcommand)]
     Debug(debug::DebugCommand),

@@ -9,7 +9,7 @@ use zyflow_commands::options::{Format, Global};
 use zyflow_crypto::holder_in;
 use zyflow_machine::command::Body;
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_ops::Caller;
+use zyflow_ops::{Caller, Result, Worker, Workspace};
 use zyflow_sdk::moment::Moment;
 use zyflow_sdk::profile::{Profile, ProfileError};
 use zyflow_sdk::read::Read;
@@ -108,6 +108,9 @@ impl Context {
     /// The user as the caller of operations.
     pub(super) fn caller(&self) -> Result<Caller, Failure> {
         let mut caller = Caller::new(self.client()?, self.author(), self.read());
+        let folder = std::env::current_dir().unwrap_or_default();
+        caller.worker = Worker { id: crate::workspace::worker_id(&folder), by_name: true };
+        caller.workspace = Some(Workspace { folder, project: None });
         if !self.global.yes {
             caller.confirm = Some(ask);
         }
@@ -187,4 +190,10 @@ fn ask(question: &str) -> Result<(), Failure> {
     let mut answer = String::new();
     std::io::stdin().read_line(&mut answer).map_err(failed)?;
     if matches!(answer.trim(), "y" | "Y" | "yes") { Ok(()) } else { refused("Nothing was done.") }
+}
+
+/// Prints a warning on standard error, in every output format.
+pub(crate) fn warn(text: &str) {
+    // The command has done its work, so a closed stderr changes nothing.
+    let _ = writeln!(std::io::stderr(), "zyflow: warning: {}", crate::render::cell(&text.into()));
 }

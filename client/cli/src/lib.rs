@@ -43,6 +43,7 @@ mod sync;
 mod task_export;
 mod upgrade;
 mod verify;
+mod workspace;
 
 pub use args::Cli;
 pub use context::Context;
@@ -98,7 +99,11 @@ fn told(failure: &Failure) -> ExitCode {
     let code = failure.code.as_str();
     let shown = if std::io::stderr().is_terminal() { format!("\x1b[31m{code}\x1b[0m") } else { code.to_owned() };
     // If stderr is closed too, the exit code is all that is left to say it with.
-    let _ = writeln!(std::io::stderr(), "zyflow: {shown}: {}", failure.message);
+    let _ = writeln!(
+        std::io::stderr(),
+        "zyflow: {shown}: {}",
+        failure.message.replace(|symbol: char| symbol.is_control() && !symbol.is_ascii_whitespace(), " ")
+    );
     failure.code.exit().into()
 }
 
@@ -133,7 +138,7 @@ async fn command(context: &Context, command: Command) -> Result<Report, Failure>
         Command::Checkout(command) => checkout::run(context, command).await,
         Command::Agent(command) => agent::run(context, command).await,
         Command::AgentGuide => Ok(agent_guide::guide()),
-        Command::Mcp => mcp::serve(context).await,
+        Command::Mcp(args) => mcp::serve(context, args).await,
         Command::Debug(command) => debug::run(context, command).await,
         Command::Project(command) => {
             if let ProjectCommand::Create { files, .. } = &command {
@@ -142,7 +147,13 @@ async fn command(context: &Context, command: Command) -> Result<Report, Failure>
             present::run(context, project::run, command).await
         }
         Command::Change(command) => present::run(context, change::run, command).await,
-        Command::Task(TaskCommand::Shared(command)) => present::run(context, task::run, *command).await,
+        Command::Task(TaskCommand::Shared(command)) => {
+            let mut caller = context.caller()?;
+            if command.prefers_project() {
+                caller.workspace = workspace::with_project(&caller).await;
+            }
+            present::run_as(context, caller, task::run, *command).await
+        }
         Command::Task(TaskCommand::Export(args)) => task_export::export(context, args).await,
         Command::Import(args) => import::run(context, args).await,
         Command::Spec(command) => spec::run(context, command).await,

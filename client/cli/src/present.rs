@@ -1,6 +1,7 @@
 //! Runs the commands of `zyflow-commands`, and chooses the columns and wording of their replies.
 
 pub(crate) mod history;
+mod task;
 
 use serde_json::{Value, json};
 use zyflow_commands::policy::option;
@@ -8,7 +9,7 @@ use zyflow_commands::{Data, Reply};
 use zyflow_machine::id::ClusterTime;
 use zyflow_machine::record::Keep;
 use zyflow_ops::permission::{self, Principal};
-use zyflow_ops::project::ProjectPolicy;
+use zyflow_ops::project::Rules;
 use zyflow_ops::rollback::{self, Difference};
 use zyflow_ops::{Caller, Result};
 
@@ -21,7 +22,15 @@ pub(crate) async fn run<A>(
     command: impl AsyncFnOnce(&Caller, A) -> Result<Reply>,
     args: A,
 ) -> Result<Report> {
-    let caller = context.caller()?;
+    run_as(context, context.caller()?, command, args).await
+}
+
+pub(crate) async fn run_as<A>(
+    context: &Context,
+    caller: Caller,
+    command: impl AsyncFnOnce(&Caller, A) -> Result<Reply>,
+    args: A,
+) -> Result<Report> {
     let Reply { data, revision, time, note, failure } = Box::pin(command(&caller, args)).await?;
     let mut value = json!(data);
     if context.is_for_people() {
@@ -30,7 +39,16 @@ pub(crate) async fn run<A>(
     if let Some(note) = note {
         context.note(&mut value, &note);
     }
+    if let Data::Updated(tasks) = &data {
+        tasks.iter().filter_map(|task| task.warning.as_deref()).for_each(crate::context::warn);
+    }
     let output = match (data, value) {
+        (Data::Detail(detail), value) if context.is_for_people() => {
+            Output::Text { text: task::detail(&detail, revision, time).into_bytes(), value }
+        }
+        (Data::Why(detail), value) if context.is_for_people() => {
+            Output::Text { text: task::why(&detail).into_bytes(), value }
+        }
         (Data::Text { text, .. }, value) => Output::Text { text: text.into_bytes(), value },
         (Data::Preview(preview), value) if context.is_for_people() => {
             let lines: String = preview.differences.iter().map(Difference::lines).collect();
@@ -93,10 +111,10 @@ fn conflict(item: &mut Value) {
     }
 }
 
-fn policy(policy: &ProjectPolicy) -> Value {
-    let mut item = json!(policy);
+fn policy(rules: &Rules) -> Value {
+    let mut item = json!(rules);
     spell_as_option(&mut item["strategy"]);
-    item["strategies"] = policy.strategies.iter().map(|(field, name)| (field, option(name))).collect();
+    item["strategies"] = rules.policy.strategies.iter().map(|(field, name)| (field, option(name))).collect();
     item
 }
 

@@ -83,7 +83,7 @@ pub(super) fn line_of(cells: &[String], widths: &[usize]) -> String {
     format!("{}\n", line.trim_end())
 }
 
-fn fields(item: &Value, revision: Option<Revision>) -> String {
+pub(super) fn fields(item: &Value, revision: Option<Revision>) -> String {
     let item = with_revision(item, revision);
     let Some(members) = item.as_object() else { return format!("{}\n", cell(&item)) };
     let cells = members.iter().map(|(name, value)| [wording::label(name), wording::value(name, value)]);

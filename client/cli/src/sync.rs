@@ -12,7 +12,8 @@ use zyflow_commands::policy::option;
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_ops::coordinator::consistency::{self, Fix, Inconsistency, Kind};
 use zyflow_ops::coordinator::sync::{self, Direction};
-use zyflow_ops::resolve::{self, FoundChange};
+use zyflow_ops::queue;
+use zyflow_ops::resolve::{self, FoundChange, Scope};
 use zyflow_sdk::{Client, Code, Failure};
 
 use super::context::Context;
@@ -117,6 +118,8 @@ pub(super) async fn validate(context: &Context, args: ValidateArgs) -> Result<Re
         None => resolve::changes(&client, context.read_now(), project).await?.value,
     };
     let (mut items, mut repairs, mut newest) = (Vec::new(), Vec::new(), None);
+    let scope = Scope { project: args.project.clone(), change: args.change.clone() };
+    let problems = queue::problems(&context.caller()?, &scope).await?;
     for found in &changes {
         if args.fix {
             let (plan, revision) = run(context, &client, found, Direction::Both, args.dry_run).await?;
@@ -124,9 +127,15 @@ pub(super) async fn validate(context: &Context, args: ValidateArgs) -> Result<Re
             newest = newest.max(Some(revision));
         }
         for item in report(context, &client, found).await? {
-            items.push(of_change(&found.path, &item));
+            // One file can't tell whether an id is in another. The queue reports the ids that are in none.
+            if problems.is_none() || item.kind != Kind::MissingResource {
+                items.push(of_change(&found.path, &item));
+            }
         }
     }
+    items.extend(
+        problems.into_iter().flatten().map(|problem| of_change(&problem.path.clone(), &Inconsistency::from(problem))),
+    );
     if args.change.is_none() {
         items.extend(checkouts(context, &client, project).await?);
     }

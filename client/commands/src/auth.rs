@@ -180,7 +180,7 @@ async fn token(caller: &Caller, args: TokenArgs) -> Result<Reply> {
 
 async fn remove(caller: &Caller, RemoveArgs { name, free, give_to }: RemoveArgs) -> Result<Reply> {
     let handover = if free || give_to.is_some() { Handover::Reassign(give_to.clone()) } else { Handover::Keep };
-    let Commit { revision, created, value: tasks } = permission::remove(caller, &name, handover).await?;
+    let Commit { revision, created, value: tasks, .. } = permission::remove(caller, &name, handover).await?;
     let tasks_are = match give_to {
         _ if tasks.is_empty() => "they had no open tasks".to_owned(),
         Some(other) => format!("given to {other}"),

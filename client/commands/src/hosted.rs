@@ -27,6 +27,9 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a whole command may occupy one of the node's request slots.
 const COMMAND_TIMEOUT: Duration = Duration::from_secs(45);
 
+/// How long `task next` may wait, so that its claim fits into [`COMMAND_TIMEOUT`].
+const WAIT_MAX: Duration = Duration::from_secs(20);
+
 /// Events in one response, which is held in memory.
 const EVENTS_MAX: u32 = 1_000;
 
@@ -144,6 +147,10 @@ impl Hosted {
 
 async fn dispatch(caller: &Caller, command: Command) -> Result<Reply> {
     match command {
+        Command::Task(task::TaskCommand::Next(mut args)) => {
+            args.wait = args.wait.map(|wait| wait.min(WAIT_MAX));
+            task::run(caller, task::TaskCommand::Next(args)).await
+        }
         Command::Task(command) => task::run(caller, command).await,
         Command::Change(
             command @ (ChangeCommand::List { .. }

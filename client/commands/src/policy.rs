@@ -3,9 +3,10 @@
 use std::collections::BTreeSet;
 
 use clap::Args;
+use clap::builder::BoolishValueParser;
 use zyflow_checkout::fields::status_of;
 use zyflow_machine::record::{Policy, Status, Strategy};
-use zyflow_ops::project::strategy_name;
+use zyflow_ops::project::{QueueRules, strategy_name};
 use zyflow_ops::{Caller, Code, Failure, Result};
 use zyflow_spec::{Convention, State};
 
@@ -30,14 +31,21 @@ pub struct PolicyArgs {
     /// How files write the status of tasks, for example kiro or kiro,~=blocked; empty means detected for each file (docs/dialects.md).
     #[arg(long, visible_alias = "dialect", value_name = "DIALECT[,MARK=STATUS..]")]
     convention: Option<String>,
+    /// Whether the phases, parallel marks and waves of a plan make tasks wait.
+    #[arg(long, value_name = "on|off", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    implied_order: Option<bool>,
+    /// Whether finishing another worker's task is refused, instead of giving a warning.
+    #[arg(long, value_name = "on|off", value_parser = BoolishValueParser::new(), hide_possible_values = true)]
+    strict_claims: Option<bool>,
     #[command(flatten)]
     expect: ExpectArgs,
 }
 
 pub(crate) async fn run(caller: &Caller, args: PolicyArgs) -> Result<Reply> {
+    let queue = QueueRules { implied_order: args.implied_order, strict_claims: args.strict_claims };
     let edit = |policy| changed(policy, &args);
     Ok(Reply::written(
-        zyflow_ops::project::edit_policy(caller, &args.name, edit, args.expect.revision()).await?,
+        zyflow_ops::project::edit_policy(caller, &args.name, edit, queue, args.expect.revision()).await?,
         Data::Policy,
     ))
 }
@@ -110,6 +118,8 @@ mod tests {
     fn args(strategies: &[&str], allow: &[&str], order: Option<&str>, convention: Option<&str>) -> PolicyArgs {
         let owned = |words: &[&str]| words.iter().map(|word| (*word).to_owned()).collect();
         PolicyArgs {
+            implied_order: None,
+            strict_claims: None,
             name: "p".to_owned(),
             strategies: owned(strategies),
             allow: owned(allow),

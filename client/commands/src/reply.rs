@@ -10,7 +10,8 @@ use zyflow_ops::event::Event;
 use zyflow_ops::history::TaskVersion;
 use zyflow_ops::permission::{OwnPermissions, Principal};
 use zyflow_ops::point::Point;
-use zyflow_ops::project::{Project, ProjectPolicy};
+use zyflow_ops::project::{Project, Rules};
+use zyflow_ops::queue::Detail;
 use zyflow_ops::resolve::FoundChange;
 use zyflow_ops::retention::Horizon;
 use zyflow_ops::rollback::Preview;
@@ -40,6 +41,8 @@ pub struct Reply {
 pub enum Data {
     Fields(Value),
     Task(Box<Task>),
+    Detail(Box<Detail>),
+    Why(Box<Detail>),
     Tasks(Vec<Task>),
     Updated(Vec<Updated>),
     History(Vec<TaskVersion>),
@@ -53,7 +56,7 @@ pub enum Data {
         text: String,
     },
     Projects(Vec<Project>),
-    Policy(ProjectPolicy),
+    Policy(Rules),
     Conflict(Box<Conflict>),
     Conflicts(Vec<Conflict>),
     Resolved(Vec<Resolved>),

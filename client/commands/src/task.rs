@@ -6,8 +6,9 @@ pub use args::TaskCommand;
 
 use args::{AddArgs, CommentArgs, FieldArgs, FilterArgs, MoveArgs};
 use serde_json::json;
-use zyflow_ops::task::{NewTask, Position, Task, TaskPatch, TaskQuery, Update};
-use zyflow_ops::{Caller, Code, Commit, Failure, Id, Result, comment, history, queue, task};
+use zyflow_ops::queue::{Claimed, Detail, Lease};
+use zyflow_ops::task::{NewTask, Position, TaskPatch, TaskQuery, Update};
+use zyflow_ops::{Caller, Code, Commit, Failure, Result, comment, history, queue, task};
 use zyflow_sdk::read::{Answer, TaskFilter};
 
 use crate::{Data, Reply};
@@ -28,13 +29,19 @@ pub async fn run(caller: &Caller, command: TaskCommand) -> Result<Reply> {
 }
 
 async fn dispatch(caller: &Caller, command: TaskCommand) -> Result<Reply> {
-    let nothing_ready = || Failure::new(Code::NotFound, queue::NOTHING_READY);
     Ok(match command {
         TaskCommand::List(args) => list(caller, args.filter, args.text, None).await?,
         TaskCommand::Search(args) => {
             Reply { failure: None, ..list(caller, args.filter, None, Some(args.words)).await? }
         }
-        TaskCommand::Show(which) => one(task::get(caller, &which).await?),
+        TaskCommand::Show(which) => detail(queue::detail(caller, &which).await?),
+        TaskCommand::Why(args) => {
+            let answer = queue::detail(&caller.named(args.holder), &args.which).await?;
+            if answer.value.ready.is_none() {
+                return Err(Failure::new(Code::Upgrade, "this node is too old to explain a task: upgrade it"));
+            }
+            Reply::read(answer.map(Box::new), Data::Why)
+        }
         TaskCommand::History(args) => {
             Reply::read(history::of_task(caller, &args.which, args.limit).await?, Data::History)
         }
@@ -45,7 +52,17 @@ async fn dispatch(caller: &Caller, command: TaskCommand) -> Result<Reply> {
         TaskCommand::Set(args) => {
             let FieldArgs { status, note, assignee, priority, due, labels, blocked_by } = args.fields;
             let (assignee, due, priority) = (assignee.map(Some), due.map(Some), priority.map(Into::into));
-            let patch = TaskPatch { status, assignee, priority, due, labels, blocked_by, note, ..TaskPatch::default() };
+            let patch = TaskPatch {
+                status,
+                assignee,
+                priority,
+                due,
+                labels,
+                blocked_by,
+                note,
+                claim_id: args.claim_id,
+                ..TaskPatch::default()
+            };
             let (tasks, project, expect) = (args.tasks, args.project, args.expect.revision());
             let update = Update { tasks, project, patch, expect, ..Update::default() };
             Reply::written(task::update(caller, update).await?, Data::Updated)
@@ -60,18 +77,31 @@ async fn dispatch(caller: &Caller, command: TaskCommand) -> Result<Reply> {
         TaskCommand::Remove(args) => {
             Reply::written(task::remove(caller, &args.which, args.expect.revision()).await?, Data::fields)
         }
-        TaskCommand::Next(args) if args.claim => {
-            let commit = queue::claim_next(caller, &args.scope, &args.lease.into()).await?;
-            read_back(caller, commit.ok_or_else(nothing_ready)?).await?
+        TaskCommand::Next(args) => {
+            let (lease, wait) = (Lease::from(args.lease), args.wait.unwrap_or_default());
+            if args.claim {
+                return claimed(
+                    caller,
+                    lease.holder.clone(),
+                    queue::claim_next(caller, &args.scope, &lease, wait).await?.required()?,
+                )
+                .await;
+            }
+            let id = queue::next(caller, &args.scope, &lease, wait).await?.required()?.value;
+            detail(queue::detail(&caller.named(lease.holder), &id.into()).await?)
         }
-        TaskCommand::Next(args) => one(queue::next(caller, &args.scope).await?.ok_or_else(nothing_ready)?),
         TaskCommand::Claim(args) => {
-            let commit = queue::claim(caller, &args.which, &args.lease.into(), args.expect.revision()).await?;
-            read_back(caller, commit).await?
+            let lease = Lease { claim_id: args.claim_id, ..args.lease.into() };
+            let commit = queue::claim(caller, &args.which, &lease, args.expect.revision()).await?;
+            claimed(caller, lease.holder, commit).await?
         }
         TaskCommand::Release(args) => {
-            let holder = (!args.force).then(|| args.holder.unwrap_or_else(|| caller.name.clone()));
-            read_back(caller, queue::release(caller, &args.which, holder, args.expect.revision()).await?).await?
+            let lease = Lease { holder: args.holder, whole: args.whole, claim_id: args.claim_id, ..Lease::default() };
+            let commit = queue::release(caller, &args.which, &lease, args.force, args.expect.revision()).await?;
+            Reply::read(
+                task::get(&caller.after(commit.revision), &commit.value.into()).await?.map(Box::new),
+                Data::Task,
+            )
         }
         TaskCommand::Comment(CommentArgs { which, text: Some(text), expect }) => {
             let commit = comment::add(caller, &which, text, expect.revision()).await?;
@@ -82,8 +112,9 @@ async fn dispatch(caller: &Caller, command: TaskCommand) -> Result<Reply> {
 }
 
 async fn list(caller: &Caller, args: FilterArgs, text: Option<String>, search: Option<String>) -> Result<Reply> {
-    let FilterArgs { scope, status, assignee, limit } = args;
-    let filter = TaskFilter { status: status.map(Into::into), assignee, text, search, limit, ..TaskFilter::default() };
+    let FilterArgs { scope, status, assignee, ready: is_ready, limit } = args;
+    let filter =
+        TaskFilter { status: status.map(Into::into), assignee, text, search, is_ready, limit, ..TaskFilter::default() };
     let found = task::list(caller, TaskQuery { scope, filter, skip: 0 }).await?;
     let count = found.value.tasks.len();
     // Reaching the requested limit is not a failure.
@@ -96,10 +127,10 @@ async fn list(caller: &Caller, args: FilterArgs, text: Option<String>, search: O
     Ok(Reply { failure, ..Reply::read(found, |list| Data::Tasks(list.tasks)) })
 }
 
-async fn read_back(caller: &Caller, commit: Commit<Id>) -> Result<Reply> {
-    task::get(&caller.after(commit.revision), &commit.value.into()).await.map(one)
+async fn claimed(caller: &Caller, holder: Option<String>, commit: Commit<Claimed>) -> Result<Reply> {
+    queue::claimed_detail(&caller.after(commit.revision).named(holder), &commit.value).await.map(detail)
 }
 
-fn one(task: Answer<Task>) -> Reply {
-    Reply::read(task.map(Box::new), Data::Task)
+fn detail(task: Answer<Detail>) -> Reply {
+    Reply::read(task.map(Box::new), Data::Detail)
 }

@@ -7,7 +7,11 @@ use crate::tools::LIMIT_DEFAULT;
 
 pub(super) fn tools() -> Vec<Tool> {
     let task = json!({ "type": "string", "description": "id, or change#number as in add-login#1.2" });
-    let status = json!({ "enum": ["todo", "in-progress", "review", "blocked", "done", "cancelled"] });
+    let one_of = |values: &[&str]| json!({ "type": "string", "enum": values });
+    let status = one_of(&["todo", "in-progress", "review", "blocked", "done", "cancelled"]);
+    let priority = one_of(&["low", "medium", "high"]);
+    let change = json!({ "type": "string", "description": "its file, or a unique end of the path, as in add-login" });
+    let blocked_by = json!({ "type": "array", "items": task, "description": "all dependencies" });
     let text = json!({ "type": "string" });
     let only = json!({ "type": "string", "description": "only of this one" });
     let flag = |description: &str| json!({ "type": "boolean", "description": description });
@@ -16,8 +20,12 @@ pub(super) fn tools() -> Vec<Tool> {
     vec![
         tool(
             "task_next",
-            "Get the most urgent task that can be started, and claim it for an hour, so that nobody else works on it.",
-            &json!({ "project": only, "change": only, "claim": flag("false: only look") }),
+            "Claim the best ready task, so that nobody else works on it, and get its context and claim_id.",
+            &json!({
+                "project": only, "change": only, "claim": flag("false: only look"),
+                "whole": { "type": "string", "enum": ["section", "file"], "description": "also reserve the rest of it for you" },
+                "request_id": { "type": "string", "description": "random; a retry with the same one gets the same task" },
+            }),
             &[],
             writes(),
         ),
@@ -27,7 +35,7 @@ pub(super) fn tools() -> Vec<Tool> {
             "List tasks, one a line: id, status, change#number, title, (assignee).",
             &json!({
                 "text": { "type": "string", "description": "in title, note, labels or comments" },
-                "status": status, "assignee": text, "project": only, "change": only,
+                "status": status, "assignee": text, "project": only, "change": only, "ready": flag("only ready tasks"),
                 "limit": { "type": "integer", "description": format!("usually {LIMIT_DEFAULT}") },
             }),
             &[],
@@ -35,24 +43,32 @@ pub(super) fn tools() -> Vec<Tool> {
         ),
         tool(
             "task_update",
-            "Set the status of a task, comment on it, or keep or release your claim. Repeating a call does no harm.",
+            "Change a task, comment on it, or keep or release your claim. Empty arguments are ignored. Safe to repeat.",
             &json!({
-                "task": task, "status": status, "comment": text,
+                "task": task, "status": status, "comment": text, "title": text, "priority": priority, "blocked_by": blocked_by,
+                "claim_id": { "type": "string", "description": "from your claim; refuses the call if you lost it" },
+                "clear": { "type": "array", "items": one_of(&["note", "priority", "blocked_by", "assignee"]), "description": "fields to erase" },
                 "note": { "type": "string", "description": "replaces the note" },
-                "claim": flag("true: claim it, or for an hour more; false: release it"),
+                "claim": flag("true: claim, renew or resume it; false: release it"),
             }),
             &["task"],
-            writes(),
+            writes().destructive(true).idempotent(true),
         ),
         tool(
             "task_add",
             "Add a task to a change. If there is an open one with this title, nothing is added.",
             &json!({
-                "change": { "type": "string", "description": "its file, or a unique end of the path, as in add-login" },
-                "title": text, "after": task,
+                "change": change, "project": only, "title": text, "after": task, "priority": priority, "blocked_by": blocked_by,
             }),
             &["change", "title"],
             writes(),
+        ),
+        tool(
+            "plan_get",
+            "Read the text of a plan.",
+            &json!({ "change": change, "project": only, "from_line": { "type": "integer" } }),
+            &["change"],
+            reads(),
         ),
     ]
 }

@@ -1,21 +1,26 @@
-//! Runs the tools. `task_update` and `task_add` skip what is already done, so an agent can safely retry them.
+//! Runs the tools.
 
+use std::time::Duration;
+
+use rmcp::model::JsonObject;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::Value;
-use zyflow_machine::id::Revision;
+use serde_json::{Value, json};
+use zyflow_machine::id::{RequestId, Revision};
 use zyflow_machine::record;
-use zyflow_machine::signature::Signature;
-use zyflow_ops::queue::Lease;
+use zyflow_ops::queue::{Detail, Lease, Whole};
 use zyflow_ops::resolve::Scope;
-use zyflow_ops::task::{NewTask, Status, Task, TaskPatch, TaskQuery};
-use zyflow_ops::{Caller, Code, Failure, Id, Result, comment, queue, task};
-use zyflow_sdk::read::TaskFilter;
+use zyflow_ops::task::{NewTask, Priority, Status, Task, TaskQuery};
+use zyflow_ops::{Caller, Code, Failure, Id, Result, change, comment, queue, resolve, task};
+use zyflow_sdk::read::{Answer, TaskFilter};
 
-use crate::{format, schema};
+use crate::{Server, format, schema, update};
 
 /// Tasks in a list, unless the agent asks for another number.
 pub(crate) const LIMIT_DEFAULT: u32 = 30;
+
+/// Conditional attempts to add a task. In a file that never rests, a rare duplicate is better than a failure.
+const ADD_TRIES_MAX: usize = 8;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -24,6 +29,8 @@ struct Next {
     change: Option<String>,
     #[serde(default = "yes")]
     claim: bool,
+    whole: Option<Whole>,
+    request_id: Option<String>,
 }
 
 fn yes() -> bool {
@@ -45,16 +52,16 @@ struct Find {
     project: Option<String>,
     change: Option<String>,
     limit: Option<u32>,
+    #[serde(default)]
+    ready: bool,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Update {
-    task: String,
-    claim: Option<bool>,
-    status: Option<Status>,
-    note: Option<String>,
-    comment: Option<String>,
+struct Plan {
+    change: String,
+    project: Option<String>,
+    from_line: Option<usize>,
 }
 
 #[derive(Deserialize)]
@@ -63,19 +70,28 @@ struct Add {
     change: String,
     title: String,
     after: Option<String>,
+    project: Option<String>,
+    priority: Option<Priority>,
+    #[serde(alias = "dependencies")]
+    blocked_by: Option<Vec<String>>,
 }
 
 /// Runs one tool.
-pub(super) async fn call(caller: &Caller, name: &str, arguments: Value) -> Result<String> {
+pub(super) async fn call(server: &Server, caller: Caller, name: &str, arguments: JsonObject) -> Result<String> {
     match name {
-        "task_next" => next(caller, parsed(name, arguments)?).await,
+        "task_next" => next(server, caller, parsed(name, arguments)?).await,
         "task_get" => {
             let Get { task } = parsed(name, arguments)?;
-            describe(caller, task::get(caller, &task.into()).await?.value).await
+            describe(&caller, queue::detail(&caller, &task.into()).await?).await
         }
-        "task_find" => find(caller, parsed(name, arguments)?).await,
-        "task_update" => update(caller, parsed(name, arguments)?).await,
-        "task_add" => add(caller, parsed(name, arguments)?).await,
+        "task_find" => find(&caller, parsed(name, arguments)?).await,
+        "task_update" => update::run(server, &caller, parsed(name, arguments)?).await,
+        "task_add" => add(&caller, parsed(name, arguments)?).await,
+        "plan_get" => {
+            let Plan { change, project, from_line } = parsed(name, arguments)?;
+            let found = resolve::change(&caller.client, caller.read, project.as_deref(), &change).await?;
+            Ok(format::plan(&change::get(&caller, found).await?.value, from_line.unwrap_or(1)))
+        }
         other => {
             let names: Vec<String> = schema::tools().iter().map(|tool| tool.name.to_string()).collect();
             Err(Failure::new(Code::Usage, format!("there is no tool `{other}`; there are {}", names.join(", "))))
@@ -83,86 +99,93 @@ pub(super) async fn call(caller: &Caller, name: &str, arguments: Value) -> Resul
     }
 }
 
-fn parsed<T: DeserializeOwned>(name: &str, arguments: Value) -> Result<T> {
-    serde_json::from_value(arguments).map_err(|error| Failure::new(Code::Usage, format!("{name}: {error}")))
+/// Some models fill unused arguments with `null`, `""`, `0` or `[]`, so these count as omitted.
+fn parsed<T: DeserializeOwned>(name: &str, mut arguments: JsonObject) -> Result<T> {
+    let is_blank =
+        |value: &Value| value.is_null() || *value == 0 || *value == "";
+    arguments.retain(|_, value| !is_blank(value) && !value.as_array().is_some_and(|items| items.iter().all(is_blank)));
+    serde_json::from_value(arguments.into()).map_err(|error| Failure::new(Code::Usage, format!("{name}: {error}")))
 }
 
-async fn next(caller: &Caller, Next { project, change, claim }: Next) -> Result<String> {
-    let scope = Scope { project, change };
-    let found = if !claim {
-        queue::next(caller, &scope).await?.map(|found| found.value)
-    } else if let Some(commit) = queue::claim_next(caller, &scope, &Lease::default()).await? {
-        Some(read_back(caller, commit.revision, commit.value).await?)
-    } else {
-        None
-    };
-    match found {
-        Some(task) => describe(caller, task).await,
-        None => Ok(queue::NOTHING_READY.to_owned()),
+async fn next(
+    server: &Server,
+    mut caller: Caller,
+    Next { project, change, claim, whole, request_id }: Next,
+) -> Result<String> {
+    let (scope, lease) = (Scope { project, change }, Lease { whole, ..server.lease() });
+    if !claim {
+        return match queue::next(&caller, &scope, &lease, Duration::ZERO).await? {
+            queue::Next::Task(id) => describe(&caller, queue::detail(&caller, &id.value.into()).await?).await,
+            queue::Next::Nothing(why) => Ok(format::plain(&why)),
+        };
     }
+    let key = request_id.map(|id| json!([server.identity, caller.name, caller.worker.id, id]).to_string());
+    caller.key = key.map(|key| RequestId::keyed(key.as_bytes(), b"task_next"));
+    let commit = match queue::claim_next(&caller, &scope, &lease, Duration::ZERO).await? {
+        queue::Next::Task(commit) => commit,
+        queue::Next::Nothing(why) => return Ok(format::plain(&why)),
+    };
+    let caller = caller.after(commit.revision);
+    if commit.is_duplicate {
+        // The first call may be long ago, so make sure that its claim still holds.
+        let renewal = Lease { claim_id: commit.value.id(), ..server.lease() };
+        queue::claim(&caller, &commit.value.task.into(), &renewal, None).await.map_err(|failure| {
+            Failure::new(
+                failure.code,
+                format!("this request_id was used before; send a new one for a new task ({})", failure.message),
+            )
+        })?;
+    }
+    let text = describe(&caller, queue::claimed_detail(&caller, &commit.value).await?).await?;
+    // A claim that the agent never hears of must expire.
+    server.start_renewing(&commit.value);
+    Ok(text)
 }
 
-async fn describe(caller: &Caller, task: Task) -> Result<String> {
-    let comments = comment::list(caller, &task.id.into()).await?.value;
-    Ok(format::full(&task, &task::details(caller, &task.id.into()).await?, &comments))
+async fn describe(caller: &Caller, detail: Answer<Detail>) -> Result<String> {
+    let comments = comment::list(caller, &detail.value.task.id.into()).await?.value;
+    Ok(format::full(&detail.value, detail.time, &comments))
 }
 
-async fn find(caller: &Caller, Find { text, status, assignee, project, change, limit }: Find) -> Result<String> {
+async fn find(caller: &Caller, Find { text, status, assignee, project, change, limit, ready }: Find) -> Result<String> {
     let (status, limit) = (status.map(Into::into), limit.unwrap_or(LIMIT_DEFAULT).max(1));
-    let filter = TaskFilter { status, assignee, search: text, limit, ..TaskFilter::default() };
+    let filter = TaskFilter { status, assignee, search: text, is_ready: ready, limit, ..TaskFilter::default() };
     let found = task::list(caller, TaskQuery { scope: Scope { project, change }, filter, skip: 0 }).await?.value;
     let more = found.is_truncated.then(|| "(there are more: narrow it, or raise limit)".to_owned());
     let lines: Vec<_> = found.tasks.iter().map(format::line).chain(more).collect();
     Ok(if lines.is_empty() { "no task".to_owned() } else { lines.join("\n") })
 }
 
-async fn update(caller: &Caller, mut request: Update) -> Result<String> {
-    let before = task::get(caller, &request.task.into()).await?.value;
-    // A renewal leaves the status and the assignee alone.
-    let is_holder = before.claim.as_ref().is_some_and(|claim| claim.holder == caller.name);
-    let claim = (request.claim == Some(true)).then(|| Lease { only: is_holder, ..Lease::default() });
-    let releases = request.claim == Some(false) && before.claim.is_some();
-    let status_after_claim = if claim.is_some() && !is_holder { Status::InProgress } else { before.status };
-    let status = request.status.filter(|status| *status != status_after_claim);
-    let note = request.note.filter(|note| *note != before.note);
-    if request.comment.is_some()
-        && let Some(last) = comment::list(caller, &before.id.into()).await?.value.pop()
-    {
-        request.comment.take_if(|text| *text == last.text && Signature::of(&last.author).person == Some(&caller.name));
+async fn add(caller: &Caller, Add { change, title, after, project, priority, blocked_by }: Add) -> Result<String> {
+    let title = title.split_whitespace().collect::<Vec<_>>().join(" ");
+    let new = NewTask { change, project, title, after, priority, blocked_by, ..NewTask::default() };
+    for _ in 0..ADD_TRIES_MAX {
+        match add_if_missing(caller, new.clone(), true).await {
+            Err(failure) if failure.code == Code::Stale => {}
+            result => return result,
+        }
     }
-
-    let steps = [
-        (claim.is_some(), "claimed for an hour"),
-        (status.is_some() || note.is_some(), "set"),
-        (request.comment.is_some(), "commented"),
-        (releases, "released"),
-    ];
-    let done: Vec<_> = steps.into_iter().filter_map(|(applies, step)| applies.then_some(step)).collect();
-    if done.is_empty() {
-        return Ok(format!("nothing changed, it was so already: {}", format::line(&before)));
-    }
-    let patch = TaskPatch { status, note, comment: request.comment, ..TaskPatch::default() };
-    let commit = task::update(caller, task::Update { claim, releases, ..task::Update::new(before.id, patch) }).await?;
-    Ok(format!("{}: {}", done.join(", "), format::line(&read_back(caller, commit.revision, before.id).await?)))
+    add_if_missing(caller, new, false).await
 }
 
-async fn add(caller: &Caller, Add { change, title, after }: Add) -> Result<String> {
-    let title = title.split_whitespace().collect::<Vec<_>>().join(" ");
-    let scope = Scope { project: None, change: Some(change.clone()) };
+/// With `is_strict`, fails if the file changes between the search and the write.
+async fn add_if_missing(caller: &Caller, new: NewTask, is_strict: bool) -> Result<String> {
+    let title = new.title.clone();
+    let scope = Scope { project: new.project.clone(), change: Some(new.change.clone()) };
     let filter = TaskFilter { text: Some(title.clone()), ..TaskFilter::default() };
-    let similar = task::list(caller, TaskQuery { scope, filter, skip: 0 }).await?.value.tasks;
+    let similar = task::list(caller, TaskQuery { scope, filter, skip: 0 }).await?;
     let is_duplicate = |task: &&Task| {
         let numbered = task.number.as_ref().map(|number| format!("{number} {}", task.title));
         record::Status::from(task.status).is_open() && (task.title == title || numbered.as_ref() == Some(&title))
     };
-    if let Some(task) = similar.iter().find(is_duplicate) {
+    if let Some(task) = similar.value.tasks.iter().find(is_duplicate) {
         return Ok(format!("nothing added, it is there already: {}", format::line(task)));
     }
-    let commit = task::add(caller, NewTask { change, title, after, ..NewTask::default() }, None).await?;
+    let commit = task::add(caller, new, is_strict.then_some(similar.revision)).await?;
     Ok(format!("added: {}", format::line(&read_back(caller, commit.revision, commit.value.id).await?)))
 }
 
-async fn read_back(caller: &Caller, revision: Revision, id: Id) -> Result<Task> {
+pub(crate) async fn read_back(caller: &Caller, revision: Revision, id: Id) -> Result<Task> {
     Ok(task::get(&caller.after(revision), &id.into()).await?.value)
 }
 
@@ -173,7 +196,12 @@ mod tests {
 
     #[test]
     fn an_argument_that_no_tool_knows_is_refused() {
-        let error = parsed::<Update>("task_update", json!({ "task": "1.1", "author": "ann" })).err().unwrap();
+        let error = parsed::<update::Request>(
+            "task_update",
+            serde_json::from_value(json!({ "task": "1.1", "author": "ann" })).unwrap(),
+        )
+        .err()
+        .unwrap();
         assert!(error.message.contains("unknown field `author`"), "{}", error.message);
     }
 }

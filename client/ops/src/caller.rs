@@ -3,14 +3,14 @@
 use std::sync::Arc;
 
 use parking_lot::Mutex;
-use zyflow_machine::command::{Author, Body, Command, Expected};
+use zyflow_machine::command::{Author, Body, Command, Expected, Extension};
 use zyflow_machine::id::{RecordId, RequestId, Revision};
 use zyflow_machine::outcome::{Outcome, Reject};
 use zyflow_sdk::read::{Consistency, Read};
 use zyflow_sdk::{Client, Exit, Session};
 
 use crate::outcome::{accepted, explain_stale};
-use crate::{Code, Failure, Id, Result};
+use crate::{ClaimId, Code, Failure, Id, Result, Workspace};
 
 /// Who runs an operation, and how.
 #[derive(Debug)]
@@ -19,6 +19,10 @@ pub struct Caller {
     pub client: Client,
     /// The author of changes, and the default holder of claims.
     pub name: String,
+    /// Which of the workers with that name this is.
+    pub worker: Worker,
+    /// Where a local caller works.
+    pub workspace: Option<Workspace>,
     /// How queries read. Writes always start from the newest state.
     pub read: Read,
     /// Asks the user before a destructive write; an error cancels the write. `None` asks nothing.
@@ -29,6 +33,15 @@ pub struct Caller {
     session: Mutex<Option<Arc<Session>>>,
 }
 
+/// One of a person's workers.
+#[derive(Clone, Debug, Default)]
+pub struct Worker {
+    /// If it is empty, the caller's token is the worker.
+    pub id: String,
+    /// It may renew and release the claims of the person's other workers, as the command line always could.
+    pub by_name: bool,
+}
+
 /// A write that the cluster has accepted.
 #[derive(Clone, Debug)]
 pub struct Commit<T = ()> {
@@ -36,14 +49,24 @@ pub struct Commit<T = ()> {
     pub revision: Revision,
     /// The new records.
     pub created: Vec<RecordId>,
+    /// An earlier request with the same idempotency key made the write.
+    pub is_duplicate: bool,
     /// The operation's result.
     pub value: T,
+}
+
+impl Commit {
+    pub(crate) fn of(outcome: Outcome, subject: &str) -> Result<Self> {
+        let is_duplicate = matches!(outcome, Outcome::Duplicate(_));
+        let (revision, created) = accepted(outcome, subject)?;
+        Ok(Self { revision, created, is_duplicate, value: () })
+    }
 }
 
 impl<T> Commit<T> {
     /// Replaces the result.
     pub fn with<U>(self, value: U) -> Commit<U> {
-        Commit { revision: self.revision, created: self.created, value }
+        Commit { revision: self.revision, created: self.created, is_duplicate: self.is_duplicate, value }
     }
 
     /// The id of the record that the write was meant to create.
@@ -57,7 +80,16 @@ impl Caller {
     /// A caller that is asked for no confirmation.
     #[must_use]
     pub fn new(client: Client, name: String, read: Read) -> Self {
-        Self { client, name, read, confirm: None, key: None, session: Mutex::default() }
+        Self {
+            client,
+            name,
+            worker: Worker::default(),
+            workspace: None,
+            read,
+            confirm: None,
+            key: None,
+            session: Mutex::default(),
+        }
     }
 
     /// The same caller, reading exactly this revision.
@@ -72,8 +104,18 @@ impl Caller {
         self.reading(Read { consistency: Consistency::AtLeast(revision), ..self.now() })
     }
 
+    /// The same caller under another name, if one is given.
+    #[must_use]
+    pub fn named(&self, name: Option<String>) -> Self {
+        Self { name: name.unwrap_or_else(|| self.name.clone()), ..self.reading(self.read) }
+    }
+
     fn reading(&self, read: Read) -> Self {
-        Self::new(self.client.clone(), self.name.clone(), read)
+        Self {
+            worker: self.worker.clone(),
+            workspace: self.workspace.clone(),
+            ..Self::new(self.client.clone(), self.name.clone(), read)
+        }
     }
 
     /// How to read the newest state.
@@ -101,12 +143,29 @@ impl Caller {
 
     /// Commits one command. Error messages name `subject`.
     pub async fn commit(&self, body: Body, subject: &str) -> Result<Commit> {
-        let outcome = Box::pin(self.propose(body)).await?;
+        self.commit_with(body, None, subject).await
+    }
+
+    /// Says which worker sends a command, and under which claim.
+    pub(crate) fn extension(&self, claim_id: Option<ClaimId>) -> Extension {
+        let mut extension = Extension::default();
+        extension.worker.clone_from(&self.worker.id);
+        extension.by_name = self.worker.by_name;
+        extension.claim_id = claim_id.map(|id| id.0);
+        extension
+    }
+
+    pub(crate) async fn commit_with(
+        &self,
+        body: Body,
+        extension: impl Into<Option<Extension>>,
+        subject: &str,
+    ) -> Result<Commit> {
+        let outcome = Box::pin(self.propose(body, extension.into())).await?;
         if let Outcome::Stale { revision, fields } = &outcome {
             return Err(Box::pin(explain_stale(self, *revision, fields, subject)).await);
         }
-        let (revision, created) = accepted(outcome, subject)?;
-        Ok(Commit { revision, created, value: () })
+        Commit::of(outcome, subject)
     }
 
     /// Runs a write. If the idempotency key was used before, returns the first commit instead.
@@ -123,19 +182,18 @@ impl Caller {
         if self.key.is_none() {
             return Ok(None);
         }
-        let outcome = Box::pin(self.propose(Body::CloseSession)).await?;
-        let is_used = matches!(outcome, Outcome::Duplicate(_));
-        let (revision, created) = accepted(outcome, "the request")?;
-        Ok(is_used.then_some(Commit { revision, created, value: () }))
+        let commit = Commit::of(Box::pin(self.propose(Body::CloseSession, None)).await?, "the request")?;
+        Ok(commit.is_duplicate.then_some(commit))
     }
 
-    async fn propose(&self, body: Body) -> Result<Outcome> {
+    pub(crate) async fn propose(&self, body: Body, extension: Option<Extension>) -> Result<Outcome> {
+        let extension = extension.map(Box::new);
         if self.key.is_none() {
             let session = self.session.lock().take().unwrap_or_else(|| self.new_session());
-            return Ok(session.propose_last(body, self.read.within).await?);
+            return Ok(session.propose_last(body, extension, self.read.within).await?);
         }
         let author = Author { name: self.name.clone(), clock_ms: zyflow_stdx::time::wall_clock_ms() };
-        let command = Command { request: self.key, author, body };
+        let command = Command { request: self.key, author, body, extension };
         let outcome = self.client.decide(&command, false, 0, self.read.within).await?.outcome;
         if outcome == Outcome::Rejected(Reject::SessionExpired) {
             let message = "idempotency keys need cluster level 5, so nothing was done: see `zyflow cluster upgrade`";

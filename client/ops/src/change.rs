@@ -106,7 +106,7 @@ pub async fn write(
                 Body::Edit { change: change.id.0, base, mode: EditMode::Merge, ops: Vec::new(), conflicts: Vec::new() };
             Ok(commit(caller, &change, empty, None).await?.with(change))
         }
-        None => Ok(Commit { revision, created: Vec::new(), value: change }),
+        None => Ok(Commit { revision, created: Vec::new(), is_duplicate: false, value: change }),
     }
 }
 

@@ -82,6 +82,10 @@ impl Change {
         numbers
     }
 
+    fn ids(&self) -> zyflow_spec::IdIndex<RecordId> {
+        self.tasks().filter_map(|(part, facts, _)| Some((facts.id.as_deref()?, part.row.id))).collect()
+    }
+
     /// Its blocks by their ids, as edits take them.
     #[must_use]
     pub fn known(&self) -> Vec<Known<RecordId>> {

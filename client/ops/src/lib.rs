@@ -40,10 +40,12 @@ pub mod retention;
 pub mod rollback;
 mod scalar;
 pub mod task;
+mod workspace;
 
-pub use caller::{Caller, Commit};
+pub use caller::{Caller, Commit, Worker};
 pub use outcome::accepted;
-pub use scalar::{Id, Time};
+pub use scalar::{ClaimId, Id, Time};
+pub use workspace::Workspace;
 pub use zyflow_sdk::{Code, Failure};
 
 /// The result of an operation.

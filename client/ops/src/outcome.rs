@@ -1,7 +1,7 @@
 //! Converts the outcome of a command to a result, with a message that says what to do next.
 
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::outcome::{Outcome, Reject, StaleField};
+use zyflow_machine::outcome::{CLAIM_ENDED, Outcome, Reject, StaleField};
 
 use crate::history::describe_origin;
 use crate::{Caller, Code, Failure, Result, Time};
@@ -33,6 +33,9 @@ fn rejected(reject: &Reject, what: &str) -> Failure {
     let (code, next) = match reject {
         Reject::NotFound { .. } => (Code::NotFound, "; the `list` command shows what there is"),
         Reject::Exists { .. } => (Code::Exists, "; use that one, or choose another name"),
+        Reject::Invalid(why) if why.starts_with(CLAIM_ENDED) => {
+            (Code::Claimed, "; stop working on it, or claim it again")
+        }
         // The text after a colon already gives advice.
         Reject::Invalid(why) if why.contains(": ") => (Code::Invalid, ""),
         Reject::WrongKind { .. } | Reject::Invalid(_) => (Code::Invalid, "; correct it and repeat the command"),

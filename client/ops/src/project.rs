@@ -6,16 +6,18 @@ use std::collections::BTreeMap;
 
 use serde::Serialize;
 use utoipa::ToSchema;
+use zyflow_api::v1;
+use zyflow_api::v1::queue_answer;
+use zyflow_api::v1::queue_query::Question;
 use zyflow_checkout::globs::Globs;
-use zyflow_machine::command::Body;
-use zyflow_machine::id::Revision;
+use zyflow_machine::command::{Body, Extension, Step};
+use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::record::{self, Policy, Strategy};
 use zyflow_sdk::read::{Answer, Row};
 
 use crate::caller::expecting;
-use crate::resolve;
 use crate::task::Status;
-use crate::{Caller, Code, Commit, Failure, Id, Result};
+use crate::{Caller, Code, Commit, Failure, Id, Result, queue, resolve};
 
 pub use default_files::DEFAULT_FILES;
 
@@ -86,22 +88,65 @@ pub async fn create(caller: &Caller, name: &str, files: Option<Vec<String>>) -> 
     caller.commit(Body::CreateProject { name: name.to_owned(), files }, &format!("project {name}")).await
 }
 
-/// Replaces a project's policy by `edit` of it. If that changes nothing, nothing is committed.
+/// The rules of a project's work queue. In a request, `None` changes nothing.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
+pub struct QueueRules {
+    /// Phases, `[P]` marks and waves make tasks wait.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub implied_order: Option<bool>,
+    /// A command can't finish a task that another worker has claimed.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub strict_claims: Option<bool>,
+}
+
+/// All rules of a project.
+#[derive(Clone, Debug, Serialize)]
+pub struct Rules {
+    /// For conflicts, statuses and marks.
+    #[serde(flatten)]
+    pub policy: ProjectPolicy,
+    /// For the work queue.
+    #[serde(flatten)]
+    pub queue: QueueRules,
+}
+
+/// Replaces a project's policy by `edit` of it, and sets `queue`. If that changes nothing, nothing is committed.
 pub async fn edit_policy(
     caller: &Caller,
     name: &str,
     edit: impl FnOnce(Policy) -> Result<Policy>,
+    queue: QueueRules,
     expect: Option<Revision>,
-) -> Result<Commit<ProjectPolicy>> {
+) -> Result<Commit<Rules>> {
     let Answer { revision, value: Row { id, record, .. }, .. } =
         resolve::project(&caller.client, caller.read, name).await?;
     let policy = edit(record.policy.value.clone())?;
-    let value = ProjectPolicy::from(&policy);
-    if policy == record.policy.value {
-        return Ok(Commit { revision, created: Vec::new(), value });
+    let stored = settings(caller, id).await?;
+    let before = stored.unwrap_or_default();
+    let implied_order = queue.implied_order.filter(|new| *new != before.implied_order);
+    let strict_claims = queue.strict_claims.filter(|new| *new != before.strict_claims);
+    let queue = QueueRules {
+        implied_order: implied_order.or(Some(before.implied_order)),
+        strict_claims: strict_claims.or(Some(before.strict_claims)),
+    };
+    let value = Rules { policy: ProjectPolicy::from(&policy), queue };
+    let mut extension = Extension::default();
+    if implied_order.or(strict_claims).is_some() {
+        stored.ok_or_else(|| queue::needs_upgrade("this setting"))?;
+        extension.steps.push(Step::Configure { project: id, implied_order, strict_claims });
+    } else if policy == record.policy.value {
+        return Ok(Commit { revision, created: Vec::new(), is_duplicate: false, value });
     }
-    let body = Body::SetPolicy { project: id, expected: Some(record.policy.at), policy };
-    Ok(caller.commit(expecting(expect, &[id], body), &format!("the policy of {name}")).await?.with(value))
+    let body = expecting(expect, &[id], Body::SetPolicy { project: id, expected: Some(record.policy.at), policy });
+    Ok(caller.commit_with(body, extension, &format!("the policy of {name}")).await?.with(value))
+}
+
+/// A project's settings; `None` if the cluster is too old to have any.
+pub(crate) async fn settings(caller: &Caller, project: RecordId) -> Result<Option<queue_answer::Settings>> {
+    let query =
+        v1::QueueQuery { project: Some(project.to_u64()), ..queue::query(caller, Question::Settings(v1::Nothing {})) };
+    let answer = caller.client.queue(caller.read, query).await?;
+    Ok(answer.filter(|answer| answer.value.level >= queue::LEVEL).and_then(|answer| answer.value.settings))
 }
 
 /// Refuses absolute patterns, and returns a warning for each other pattern that can match no file.

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
-use zyflow_machine::id::{ClusterTime, ParseIdError, RecordId};
+use zyflow_machine::id::{ClusterTime, EventId, ParseIdError, RecordId};
 
 use crate::Result;
 
@@ -29,6 +29,42 @@ impl fmt::Display for Id {
 }
 
 impl Serialize for Id {
+    fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_str(self)
+    }
+}
+
+/// Identifies one claim of one worker, such as `c128.0`. It is not a secret.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Deserialize, ToSchema)]
+#[serde(try_from = "String")]
+#[schema(value_type = String, pattern = r"^c[0-9]+\.[0-9]+$")]
+pub struct ClaimId(pub EventId);
+
+impl std::str::FromStr for ClaimId {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Self, String> {
+        let id = text.strip_prefix('c').and_then(|id| id.parse::<RecordId>().ok());
+        id.map(|id| Self(id.0))
+            .ok_or_else(|| "invalid claim id: use the one that the claim returned, such as c128.0".to_owned())
+    }
+}
+
+impl TryFrom<String> for ClaimId {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Self, String> {
+        text.parse()
+    }
+}
+
+impl fmt::Display for ClaimId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "c{}", self.0)
+    }
+}
+
+impl Serialize for ClaimId {
     fn serialize<S: serde::Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.collect_str(self)
     }

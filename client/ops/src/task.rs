@@ -5,6 +5,7 @@ mod update;
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+use zyflow_api::v1;
 use zyflow_checkout::block_op;
 use zyflow_machine::command::BlockOp;
 use zyflow_machine::id::{RecordId, Revision};
@@ -181,7 +182,10 @@ pub struct TaskLocation {
 pub async fn list(caller: &Caller, query: TaskQuery) -> Result<Answer<TaskList>> {
     let (project, change) = query.scope.resolve(caller).await?;
     let filter = TaskFilter { project, change, ..query.filter };
-    let found = caller.client.tasks_after(caller.read, filter, query.skip).await?;
+    let holder = filter.assignee.clone().unwrap_or_else(|| caller.name.clone());
+    let (holder, worker) = if filter.is_ready { (holder, caller.worker.id.clone()) } else { Default::default() };
+    let rest = v1::TaskFilter { skip: query.skip, holder, worker, ..v1::TaskFilter::default() };
+    let found = caller.client.tasks_with(caller.read, filter, rest).await?;
     Ok(found.map(|list| TaskList {
         tasks: list.tasks.into_iter().map(Task::from).collect(),
         is_truncated: list.is_truncated,

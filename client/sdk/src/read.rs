@@ -230,14 +230,18 @@ impl Client {
     /// # Errors
     /// See [`ClientError`].
     pub async fn tasks(&self, read: Read, filter: TaskFilter) -> Result<Answer<Tasks>, ClientError> {
-        self.tasks_after(read, filter, 0).await
+        self.tasks_with(read, filter, v1::TaskFilter::default()).await
     }
 
-    /// Like [`Client::tasks`], without the first `skip` tasks. Only for a node of this release: older ones ignore `skip`.
+    /// Like [`Client::tasks`], with the fields of `rest` that [`TaskFilter`] lacks. Older nodes ignore those.
     #[doc(hidden)]
-    pub async fn tasks_after(&self, read: Read, filter: TaskFilter, skip: u32) -> Result<Answer<Tasks>, ClientError> {
+    pub async fn tasks_with(
+        &self,
+        read: Read,
+        filter: TaskFilter,
+        rest: v1::TaskFilter,
+    ) -> Result<Answer<Tasks>, ClientError> {
         let filter = v1::TaskFilter {
-            skip,
             project: filter.project.map(RecordId::to_u64),
             change: filter.change.map(RecordId::to_u64),
             status: filter.status.map(|status| v1::TaskStatus::from(status).into()),
@@ -246,11 +250,30 @@ impl Client {
             limit: filter.limit,
             search: filter.search,
             ready: filter.is_ready,
+            ..rest
         };
         self.read(read, Query::Tasks(ask::Tasks { filter: Some(filter) }), |answer| {
             if let Got::Tasks(list) = answer { Some(tasks(list)) } else { None }
         })
         .await
+    }
+
+    /// Queries the work queue. Returns `None` if the node is too old to have one.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn queue(
+        &self,
+        read: Read,
+        query: v1::QueueQuery,
+    ) -> Result<Option<Answer<Box<v1::QueueAnswer>>>, ClientError> {
+        let answer = self.read(read, Query::Queue(Box::new(query)), |answer| {
+            if let Got::Queue(answer) = answer { Some(Ok(answer)) } else { None }
+        });
+        match Box::pin(answer).await {
+            Err(ClientError::Service { error, .. }) if error.code == ErrorCode::Invalid => Ok(None),
+            answer => answer.map(Some),
+        }
     }
 
     /// One task.

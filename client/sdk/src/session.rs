@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use std::time::Duration;
 use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::Instant;
-use zyflow_machine::command::{Author, Body, Command};
+use zyflow_machine::command::{Author, Body, Command, Extension};
 use zyflow_machine::id::{RequestId, SessionId};
 use zyflow_machine::outcome::{Outcome, Reject};
 
@@ -61,7 +61,7 @@ impl Session {
     /// # Errors
     /// See [`ClientError`]; with [`ClientError::Deadline`] the command may still be applied.
     pub async fn propose(&self, body: Body, within: Duration) -> Result<Outcome, ClientError> {
-        self.decide(body, false, within).await.map(|(outcome, _)| outcome)
+        self.decide(body, None, false, within).await.map(|(outcome, _)| outcome)
     }
 
     /// The same for the last command of this session, which ends with it. The node closes it, so that nobody waits for that.
@@ -69,8 +69,13 @@ impl Session {
     /// # Errors
     /// As [`Session::propose`].
     #[doc(hidden)]
-    pub async fn propose_last(&self, body: Body, within: Duration) -> Result<Outcome, ClientError> {
-        let (outcome, closes) = self.decide(body, true, within).await?;
+    pub async fn propose_last(
+        &self,
+        body: Body,
+        extension: Option<Box<Extension>>,
+        within: Duration,
+    ) -> Result<Outcome, ClientError> {
+        let (outcome, closes) = self.decide(body, extension, true, within).await?;
         if !closes {
             // The command is decided. A session that can't be closed in time expires by itself.
             let _ = self.end(CLOSE_DEADLINE.min(within)).await;
@@ -78,10 +83,16 @@ impl Session {
         Ok(outcome)
     }
 
-    async fn decide(&self, body: Body, is_last: bool, within: Duration) -> Result<(Outcome, bool), ClientError> {
+    async fn decide(
+        &self,
+        body: Body,
+        extension: Option<Box<Extension>>,
+        is_last: bool,
+        within: Duration,
+    ) -> Result<(Outcome, bool), ClientError> {
         let end = Instant::now() + within;
         let _turn = self.turn().await;
-        let mut command = Command { request: None, author: self.author(), body };
+        let mut command = Command { request: None, author: self.author(), body, extension };
         let mut may_reopen = true;
         loop {
             let request = self.next_request(end).await?;
@@ -116,7 +127,7 @@ impl Session {
     pub async fn end(&self, within: Duration) -> Result<(), ClientError> {
         let request = self.numbered();
         if request.is_some() {
-            let command = Command { request, author: self.author(), body: Body::CloseSession };
+            let command = Command { request, author: self.author(), body: Body::CloseSession, extension: None };
             self.client.decide(&command, false, self.slot, within).await?;
         }
         Ok(())
@@ -158,7 +169,7 @@ impl Session {
         if self.numbering.lock().is_some() {
             return Ok(());
         }
-        let command = Command { request: None, author: self.author(), body: Body::OpenSession };
+        let command = Command { request: None, author: self.author(), body: Body::OpenSession, extension: None };
         let outcome = self.client.decide(&command, false, self.slot, until(end)).await?.outcome;
         let id = match &outcome {
             Outcome::Accepted { created, .. } => created.first().map(|id| SessionId(id.0)),

@@ -395,3 +395,21 @@ fn a_run_waits_for_a_write_after_its_last_fault_until_that_would_be_late() {
     assert!(!is_pending(&format!("{healed} 1 invoke add 2\n 1 ok @6"), 8));
     assert!(!is_pending("fault begins kill\n fault skipped kill", 2));
 }
+
+#[test]
+fn the_queue_checker_finds_each_broken_promise() {
+    let right = r#"
+        1 invoke next
+        1 ok 0 @3
+        2 invoke next
+        2 ok 0 @5
+        2 invoke finish [0,5]
+        2 ok @6
+        3 invoke read
+        3 ok {"blockers":[[],[0]],"claims":[[0,3,10,20],[0,5,20,30],[1,7,25,35]],"done":[[0,6],[1,8]]}"#;
+    check("queue", "queue", Holds::Yes, right);
+    for (old, new) in [("[0,5,20", "[0,5,19"), ("[1,7,", "[1,6,"), ("0 @5", "0 @3"), ("[0,5]", "[0,3]"), (",[1,8]", "")]
+    {
+        check("queue", "queue", Holds::No, &right.replace(old, new));
+    }
+}

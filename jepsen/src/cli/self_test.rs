@@ -46,6 +46,7 @@ const SEARCHES: [Search; Bug::ALL.len()] = [
         checkers: &["set"],
     },
     Search { bug: Bug::TaskTakenTwice, arguments: "--workload claims --fault none", checkers: &["claims"] },
+    Search { bug: Bug::SameNameRenews, arguments: "--workload queue --fault partition-one", checkers: &["queue"] },
     Search { bug: Bug::RightKept, arguments: "--workload rights --fault partition-one", checkers: &["rights"] },
     Search {
         bug: Bug::EventRepeated,

@@ -45,11 +45,21 @@ impl Tasks {
 
     /// The same for several changes, each with the same notes.
     pub(super) async fn make_all(scene: &Scene, names: &[String], notes: &[String]) -> anyhow::Result<Vec<Self>> {
+        Self::make_in(scene, scene.project, names, notes).await
+    }
+
+    /// The same in another project.
+    pub(super) async fn make_in(
+        scene: &Scene,
+        project: RecordId,
+        names: &[String],
+        notes: &[String],
+    ) -> anyhow::Result<Vec<Self>> {
         let client = scene.nodes.first().context("a cluster has nodes")?.all.clone();
         let session = Session::new(client, "jepsen", 0);
         let mut all = Vec::new();
         for names in names.chunks((MADE_AT_ONCE / (notes.len() + 1)).max(1)) {
-            let bodies = names.iter().map(|name| create(scene.project, name, notes)).collect();
+            let bodies = names.iter().map(|name| create(project, name, notes)).collect();
             let outcome = session.propose(Body::Group { bodies }, MADE_WITHIN).await;
             let (revision, created) = match outcome.with_context(|| format!("make the tasks of {names:?}"))? {
                 Outcome::Accepted { revision, created } => (revision, created),

@@ -14,10 +14,10 @@ use zyflow_api::ApiError;
 use zyflow_api::v1::ErrorCode;
 use zyflow_crypto::TokenKind;
 use zyflow_machine::Level;
-use zyflow_machine::command::{Author, Body, Command, Scope as Rolled};
+use zyflow_machine::command::{Author, Body, Command, Scope as Rolled, Step};
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::outcome::{Outcome, Reject};
-use zyflow_machine::record::{Kind, Principal, Record, RightsChange, Role};
+use zyflow_machine::record::{Principal, Record, RightsChange, Role, RowKind};
 use zyflow_machine::signature::signed;
 use zyflow_machine::view::View;
 use zyflow_raft::Consistency;
@@ -84,7 +84,7 @@ impl Rights {
         let body = Body::SetRights { name, change };
         let author = Author { name: String::new(), clock_ms: wall_clock_ms() };
         let deadline = Instant::now() + CHANGE_MAX;
-        match self.propose(asker, &Command { request: None, author, body }, deadline).await? {
+        match self.propose(asker, &Command { request: None, author, body, extension: None }, deadline).await? {
             Outcome::Accepted { revision, .. } => Ok(revision),
             Outcome::Rejected(reject) => Err(ApiError::new(ErrorCode::Invalid, reject.to_string())),
             other @ (Outcome::Stale { .. } | Outcome::Duplicate(_)) => {
@@ -115,7 +115,7 @@ impl Rights {
     ) -> Result<Outcome, ApiError> {
         let mut is_settled = false;
         loop {
-            let looked = match self.check(asker, &command.body) {
+            let looked = match self.check(asker, command) {
                 Ok(looked) => looked,
                 // Somebody may have given the right, or made the record, a moment ago on another node.
                 Err(_) if !is_settled => {
@@ -129,12 +129,17 @@ impl Rights {
                     return Ok(Outcome::Rejected(Reject::NotFound { what: "record".to_owned(), id }));
                 }
             };
+            let mut extension = command.extension.clone();
+            extension.take_if(|extension| self.tables().level() < Level(5) && extension.is_optional());
+            if let Some(extension) = &mut extension {
+                extension.worker = asker.worker(std::mem::take(&mut extension.worker));
+            }
             let proposed = if self.tables().level() >= RIGHTS {
                 let author = Author { name: sign(&command.author.name, &looked), ..command.author.clone() };
                 let body = Body::Checked { rights: looked.at, body: Box::new(command.body.clone()) };
-                Command { request: command.request, author, body }
+                Command { request: command.request, author, body, extension }
             } else {
-                command.clone()
+                Command { extension, ..command.clone() }
             };
             let outcome = self.consensus().propose(proposed, deadline).await.map_err(|error| propose_error(&error))?;
             let Outcome::Rejected(Reject::RightsChanged { changed, .. }) = outcome else { return Ok(outcome) };
@@ -144,16 +149,18 @@ impl Rights {
     }
 
     /// Whether somebody may give a command, as far as this node knows.
-    fn check(&self, asker: &Asker, body: &Body) -> Result<Looked, Stop> {
+    fn check(&self, asker: &Asker, Command { body, extension, .. }: &Command) -> Result<Looked, Stop> {
         let looked = self.look(asker)?;
         // Looked at only for those who may not do everything.
         let mut view: Option<TablesView> = None;
         let mut stop = None;
-        each_need(body, &mut |need| {
+        let mut check = |need: Need<'_>| {
             if stop.is_none() && looked.allowed.cluster < Some(need.role) {
                 stop = self.check_need(&looked, &mut view, &need).err();
             }
-        });
+        };
+        each_need(body, &mut check);
+        extension.iter().flat_map(|extension| &extension.steps).map(need_of_step).for_each(check);
         if let Some(stop) = stop {
             return Err(stop);
         }
@@ -239,9 +246,11 @@ fn project_of(view: &TablesView, record: RecordId) -> Result<Option<RecordId>, S
             return Err(Stop::Unseen(record));
         };
         match stored.kind {
-            Kind::Project => return Ok(Some(at)),
-            Kind::Change | Kind::Block | Kind::Conflict | Kind::Comment => at = stored.parent,
-            Kind::Point | Kind::Retention | Kind::Restore | Kind::Principal => return Ok(None),
+            RowKind::Project => return Ok(Some(at)),
+            RowKind::Change | RowKind::Block | RowKind::Conflict | RowKind::Comment => at = stored.parent,
+            RowKind::Point | RowKind::Retention | RowKind::Restore | RowKind::Attachment | RowKind::Principal => {
+                return Ok(None);
+            }
         }
     }
 }
@@ -253,6 +262,14 @@ pub(crate) fn name_of(view: &TablesView, project: RecordId) -> Result<Option<Str
         Some(Record::Project(project)) => Some(project.name.clone()),
         _ => None,
     }))
+}
+
+fn need_of_step(step: &Step) -> Need<'static> {
+    match step {
+        Step::Configure { project, .. } => {
+            Need { place: Place::Project(*project), role: Role::Admin, what: "change the policy of a project" }
+        }
+    }
 }
 
 fn each_need(body: &Body, need: &mut impl FnMut(Need<'_>)) {

@@ -15,7 +15,7 @@ use zyflow_machine::command::{Author, Body, Command};
 use zyflow_machine::forget::Texts;
 use zyflow_machine::id::{ClusterTime, RecordId, RequestId, Revision};
 use zyflow_machine::outcome::Outcome;
-use zyflow_machine::record::{Kind, Project, Record, TaskFields};
+use zyflow_machine::record::{Project, Record, RowKind, TaskFields};
 use zyflow_machine::view::{Stored, View};
 use zyflow_raft::Consensus;
 use zyflow_spec::Known;
@@ -73,7 +73,7 @@ fn read_error(error: TablesError) -> ClusterError {
 impl Cluster for NodeCluster {
     async fn propose(&self, request: Option<RequestId>, body: Body, author: &str) -> Result<Outcome, ClusterError> {
         let author = Author { name: author.to_owned(), clock_ms: wall_clock_ms() };
-        let command = Command { request, author, body };
+        let command = Command { request, author, body, extension: None };
         let deadline = Instant::now() + PROPOSE_TIMEOUT;
         let _timed = Metrics::time_command(&command.body);
         let span = Proposal::begin(&command.body, Parent::default());
@@ -193,7 +193,7 @@ impl Cluster for NodeCluster {
         let own = *self.project.lock();
         // A checkout takes a change that it doesn't know for a new one, and lists its whole project again.
         if let (Touched::Changes { changes, .. }, Some(own), Ok(view)) = (&mut touched, own, self.tables.view(None)) {
-            let is_foreign = |stored: Arc<Stored>| stored.kind == Kind::Change && stored.parent != own;
+            let is_foreign = |stored: Arc<Stored>| stored.kind == RowKind::Change && stored.parent != own;
             changes.retain(|id| !view.get(*id).is_ok_and(|stored| stored.is_some_and(is_foreign)));
         }
         touched

@@ -11,7 +11,7 @@ use tokio::sync::broadcast::error::TryRecvError;
 use tokio::sync::{broadcast, watch};
 use zyflow_checkout::Touched;
 use zyflow_machine::id::{ClusterTime, RecordId, Revision};
-use zyflow_machine::record::Kind;
+use zyflow_machine::record::RowKind;
 use zyflow_storage::tables::{Outline, Recorded, Tables};
 
 /// Revisions whose touched changes are remembered; a checkout that is further behind looks at every document.
@@ -118,11 +118,17 @@ impl TouchedLog {
 fn touched_by(row: &Outline) -> Option<RecordId> {
     match row.kind {
         // A change that was moved, or is there again, is a matter of the project's list.
-        Kind::Change if row.is_moved => Some(row.parent),
-        Kind::Block => Some(row.parent),
+        RowKind::Change if row.is_moved => Some(row.parent),
+        RowKind::Block => Some(row.parent),
         // A project's globs and policy: whoever doesn't know it as a change reads the list anew.
-        Kind::Project | Kind::Change => Some(row.id),
-        Kind::Conflict | Kind::Comment | Kind::Point | Kind::Retention | Kind::Restore | Kind::Principal => None,
+        RowKind::Project | RowKind::Change => Some(row.id),
+        RowKind::Conflict
+        | RowKind::Comment
+        | RowKind::Point
+        | RowKind::Retention
+        | RowKind::Restore
+        | RowKind::Attachment
+        | RowKind::Principal => None,
     }
 }
 
@@ -156,8 +162,17 @@ mod tests {
             let version = EventId::new(Revision(revision), 1).unwrap();
             let fact = Fact::TaskSet { fields: vec![TaskField::Note(String::new())], mark: None };
             let provenance = Provenance { author: Author::default(), time: ClusterTime(0), request: None };
-            let (id, kind, parent) = (RecordId(version), Kind::Block, document(revision));
-            let row = RowChange { version, id, kind, parent, order: Vec::new(), record: None, previous: None, fact };
+            let (id, kind, parent) = (RecordId(version), RowKind::Block, document(revision));
+            let row = RowChange {
+                version,
+                id,
+                kind,
+                parent,
+                order: Vec::new(),
+                record: None,
+                previous: None,
+                fact: Some(fact),
+            };
             let rows = if touches { vec![(row, Arc::new(provenance))] } else { Vec::new() };
             drop(self.changes.send(Arc::new(Recorded::new(Revision(revision), rows, Level::NEWEST))));
             self.applied.send_replace(Revision(revision));

@@ -7,7 +7,7 @@ use crate::api_error::tables_error;
 use zyflow_api::ApiError;
 use zyflow_api::v1::{self, ErrorCode, moment};
 use zyflow_machine::id::{ClusterTime, RecordId, Revision};
-use zyflow_machine::record::{Kind, Record};
+use zyflow_machine::record::{Record, RowKind};
 use zyflow_machine::view::View;
 use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::{Tables, TablesView};
@@ -59,7 +59,7 @@ fn at_time(tables: &Tables, time: ClusterTime) -> Result<Revision, ApiError> {
 
 fn named(tables: &Tables, name: &str) -> Result<Revision, ApiError> {
     let view = tables.view(None).map_err(|error| tables_error(&error))?;
-    let found = view.find(Kind::Point, RecordId::ROOT, name.as_bytes()).map_err(|error| tables_error(&error))?;
+    let found = view.find(RowKind::Point, RecordId::ROOT, name.as_bytes()).map_err(|error| tables_error(&error))?;
     let stored = found.map(|id| view.get(id)).transpose().map_err(|error| tables_error(&error))?.flatten();
     if let Some(Record::Point(point)) = stored.as_ref().and_then(|stored| stored.record.as_ref()) {
         return Ok(point.revision);

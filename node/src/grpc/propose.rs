@@ -31,6 +31,7 @@ use zyflow_storage::tables::{Tables, TablesError};
 
 use crate::api_error::{propose_error, read_error, tables_error};
 use crate::auth::{Asker, Looked, Rights, Scope as Place, asker};
+use crate::jobs::upgrade::Upgrade;
 use crate::telemetry::metrics::{Metrics, outcome_label};
 use crate::telemetry::traces::{Parent, Proposal};
 
@@ -55,17 +56,23 @@ pub struct ProposeService {
     rights: Rights,
     /// The span of the caller that is being served.
     parent: Parent,
+    upgrade: Option<Arc<Upgrade>>,
 }
 
 impl ProposeService {
     /// Proposes what `rights` allow.
     #[must_use]
     pub fn new(rights: Rights) -> Self {
-        Self { rights, parent: Parent::default() }
+        Self { rights, parent: Parent::default(), upgrade: None }
+    }
+
+    /// Lets the first project of a new cluster wait for the level that gives it the current default settings.
+    pub(crate) fn with_upgrade(self, upgrade: Upgrade) -> Self {
+        Self { upgrade: Some(Arc::new(upgrade)), ..self }
     }
 
     fn for_caller<T>(&self, request: &Request<T>) -> Self {
-        Self { rights: self.rights.clone(), parent: Parent::of(request.metadata()) }
+        Self { parent: Parent::of(request.metadata()), ..self.clone() }
     }
 
     /// The request is converted before the future is made, which then needs no room for it: a future is copied several times.
@@ -111,7 +118,7 @@ impl ProposeService {
         tokio::time::sleep_until(last.until).await;
         let RequestId { session, seq } = last.request;
         let request = Some(RequestId { session, seq: seq + 1 });
-        let command = Command { request, author: last.author, body: Body::CloseSession };
+        let command = Command { request, author: last.author, body: Body::CloseSession, extension: None };
         if let Err(error) = self.rights.propose(&sender, &command, Instant::now() + TIMEOUT_DEFAULT).await {
             debug!(session = %session.0, %error, "a session wasn't closed");
         }
@@ -131,6 +138,9 @@ impl ProposeService {
     async fn propose(&self, sender: &Asker, command: &Command, patience: Duration) -> Result<Outcome, ApiError> {
         let _timed = Metrics::time_command(&command.body);
         let deadline = Instant::now() + patience;
+        if let (Body::CreateProject { .. }, Some(upgrade)) = (&command.body, &self.upgrade) {
+            Box::pin(upgrade.wait_if_new()).await;
+        }
         if let Some((scope, to)) = rollback(&command.body) {
             let looked = self.rights.look(sender)?;
             if looked.allowed.cluster != Some(Role::Admin) {

@@ -3,6 +3,7 @@
 mod find;
 mod history;
 mod lookup;
+mod queue;
 mod reads;
 #[cfg(test)]
 mod tests;
@@ -19,8 +20,9 @@ use zyflow_api::v1::query_server::Query;
 use zyflow_api::v1::{self, ErrorCode, consistency, query_request, query_response};
 use zyflow_api::{ApiError, MESSAGE_BYTES_MAX};
 use zyflow_machine::id::{ClusterTime, RecordId, Revision};
-use zyflow_machine::record::{Kind, Record, Status as MachineStatus};
+use zyflow_machine::record::{Record, RowKind, Status as MachineStatus};
 use zyflow_machine::view::{Stored, View};
+use zyflow_queue::Worker;
 use zyflow_raft::Consistency;
 use zyflow_spec::{BlockKind, Content};
 use zyflow_storage::tables::{Listed, TablesView, TaskFilter};
@@ -79,6 +81,10 @@ impl QueryService {
         Ok((self.reads.view_at(at, moment).await?, looked))
     }
 
+    pub(super) async fn clock_at(&self, view: &TablesView, is_past: bool) -> Result<ClusterTime, ApiError> {
+        self.reads.clock_at(view, is_past).await
+    }
+
     pub(super) fn rights(&self) -> &Rights {
         &self.rights
     }
@@ -94,12 +100,28 @@ impl QueryService {
         let is_past = request.at.is_some() || request.moment.is_some();
         let (view, looked) = self.fresh_view(asker, request.consistency.as_ref(), request.at, request.moment).await?;
         let sight = looked.sight()?;
-        let query =
+        let mut query =
             request.query.ok_or_else(|| ApiError::new(ErrorCode::Invalid, "the query is empty: say what to read"))?;
         if let query_request::Query::Digest(_) = query {
             return self.reads.digest().await;
         }
         let time = self.reads.clock_at(&view, is_past).await?;
+        if let query_request::Query::Queue(query) = query {
+            let tables = self.reads.tables.clone();
+            let answer = move || {
+                queue::answer(&tables, &Reader { view: &view, sight: &sight, now: time }, &looked, *query, is_past)
+            };
+            return self.reads.waiting(answer).await;
+        }
+        if let query_request::Query::Tasks(query_request::Tasks { filter: Some(filter) }) = &mut query
+            && filter.ready
+        {
+            // These become part of the cache key.
+            if filter.holder.is_empty() {
+                filter.holder = filter.assignee.clone().unwrap_or_else(|| looked.asker.name.clone());
+            }
+            filter.worker = looked.asker.worker(std::mem::take(&mut filter.worker));
+        }
         let revision = view.revision();
         let levels = Levels::of(&query, is_past);
         let question = v1::QueryRequest { query: Some(query), ..v1::QueryRequest::default() };
@@ -177,7 +199,7 @@ impl Reader<'_> {
             }
             Q::Changes(query) => {
                 let parent = record_id("project", query.project)?;
-                self.live(parent, Kind::Project, "project")?;
+                self.live(parent, RowKind::Project, "project")?;
                 let found = self.view.changes(parent).map_err(|error| tables_error(&error))?;
                 A::Changes(v1::ChangeList { changes: found.iter().map(change).collect() })
             }
@@ -196,7 +218,7 @@ impl Reader<'_> {
             Q::Conflicts(query) => A::Conflicts(self.conflicts(&query)?),
             Q::Conflict(query) => A::Conflict(Box::new(self.conflict(record_id("id", query.id)?)?)),
             Q::Comments(query) => {
-                let task = self.live(record_id("task", query.task)?, Kind::Block, "task")?.0;
+                let task = self.live(record_id("task", query.task)?, RowKind::Block, "task")?.0;
                 let found = self.view.comments(task).map_err(|error| tables_error(&error))?;
                 A::Comments(v1::CommentList { comments: found.iter().filter_map(comment).collect() })
             }
@@ -208,13 +230,14 @@ impl Reader<'_> {
                 A::Points(v1::PointList { points: found.iter().filter_map(shown).collect() })
             }
             Q::Retention(_) => A::Retention(self.view.retention().map_err(|error| tables_error(&error))?.into()),
+            Q::Queue(_) => unreachable!("invariant: `respond` answers it"),
             Q::Digest(_) => {
                 return Err(ApiError::new(ErrorCode::Invalid, "a digest is of the newest state, without --at"));
             }
         })
     }
 
-    fn live(&self, id: RecordId, kind: Kind, what: &str) -> Result<Found, ApiError> {
+    fn live(&self, id: RecordId, kind: RowKind, what: &str) -> Result<Found, ApiError> {
         let stored = self.view.get(id).map_err(|error| tables_error(&error))?;
         let stored = stored.filter(|stored| stored.kind == kind && stored.record.is_some());
         let stored = if self.sees(id)? { stored } else { None };
@@ -228,7 +251,7 @@ impl Reader<'_> {
         }
         let mut at = record;
         while let Some(stored) = self.view.get(at).map_err(|error| tables_error(&error))? {
-            if stored.kind == Kind::Project {
+            if stored.kind == RowKind::Project {
                 return Ok(self.sight.has(at));
             }
             at = stored.parent;
@@ -237,7 +260,7 @@ impl Reader<'_> {
     }
 
     fn document(&self, id: RecordId) -> Result<v1::Document, ApiError> {
-        let found = self.live(id, Kind::Change, "change")?;
+        let found = self.live(id, RowKind::Change, "change")?;
         let blocks = self.view.blocks(id).map_err(|error| tables_error(&error))?;
         Ok(v1::Document { change: Some(change(&found)), blocks: blocks.iter().filter_map(block).collect() })
     }
@@ -257,7 +280,7 @@ impl Reader<'_> {
             assignee: filter.assignee,
             text: filter.text,
             search: filter.search,
-            ready_at: filter.ready.then_some(self.now),
+            ready: filter.ready.then_some((Worker { holder: filter.holder, id: filter.worker }, self.now)),
             limit: Some(skip.saturating_add(limit + 1)),
         };
         let mut found = self.view.tasks(&filter).map_err(|error| tables_error(&error))?;
@@ -278,7 +301,7 @@ impl Reader<'_> {
     }
 
     fn task(&self, id: RecordId) -> Result<v1::Task, ApiError> {
-        let found = self.live(id, Kind::Block, "task")?;
+        let found = self.live(id, RowKind::Block, "task")?;
         let below = self.view.block_after(&found.1).map_err(|error| tables_error(&error))?;
         let task = self.with_names(&Listed { task: found, below }, &mut BTreeMap::new())?;
         task.filter(|task| {
@@ -341,7 +364,7 @@ impl Reader<'_> {
         let change = record_id("change", query.change)?;
         let before = query.before.map(|before| event_id("before", before)).transpose()?;
         let stored = self.view.get(change).map_err(|error| tables_error(&error))?;
-        if stored.is_none_or(|stored| stored.kind != Kind::Change) || !self.sees(change)? {
+        if stored.is_none_or(|stored| stored.kind != RowKind::Change) || !self.sees(change)? {
             return Err(not_found("change", &change.to_string()));
         }
         let mut part = Part::new(query.limit);
@@ -381,7 +404,7 @@ impl Reader<'_> {
     }
 
     fn conflict(&self, id: RecordId) -> Result<v1::Conflict, ApiError> {
-        let found = self.live(id, Kind::Conflict, "conflict")?;
+        let found = self.live(id, RowKind::Conflict, "conflict")?;
         let names = self.names(found.1.parent)?;
         shown_conflict(&found, names.as_ref()).ok_or_else(|| not_found("conflict", &id.to_string()))
     }

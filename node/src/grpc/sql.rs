@@ -57,6 +57,8 @@ pub(super) async fn answer(
 ) -> Result<v1::SqlResponse, ApiError> {
     let is_past = request.at.is_some() || request.moment.is_some();
     let (view, looked) = service.fresh_view(asker, request.consistency.as_ref(), request.at, request.moment).await?;
+    let now = service.clock_at(&view, is_past).await?;
+    let view = view.with_clock(now);
     let sight = looked.sight()?;
     let millis = u64::from(request.millis_max);
     let rows = usize::try_from(request.rows_max).unwrap_or(ROWS_MAX);

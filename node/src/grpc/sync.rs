@@ -32,7 +32,7 @@ use zyflow_api::v1::{ErrorCode, FollowRequest};
 use zyflow_api::{ApiError, MESSAGE_BYTES_MAX};
 use zyflow_crypto::Lineage;
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::record::{Kind, Role};
+use zyflow_machine::record::{Role, RowKind};
 use zyflow_machine::view::View;
 use zyflow_raft::Consistency;
 use zyflow_storage::tables::{Tables, TablesError, TablesView};
@@ -331,7 +331,7 @@ impl Reader {
                 }
             }
             Some(since) => {
-                for changed in self.view.changed(Kind::Change, self.project, since)? {
+                for changed in self.view.changed(RowKind::Change, self.project, since)? {
                     page.add(changed.id, &changed.now);
                 }
             }
@@ -347,7 +347,7 @@ impl Reader {
                 }
             }
             Some(since) => {
-                for changed in self.view.changed(Kind::Block, change, since)? {
+                for changed in self.view.changed(RowKind::Block, change, since)? {
                     page.add(changed.id, &changed.now);
                 }
             }

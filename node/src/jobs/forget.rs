@@ -137,7 +137,7 @@ pub(crate) async fn forget(
     let propose = async |records: Vec<RecordId>, before: Revision| {
         let author = Author { name: String::new(), clock_ms: wall_clock_ms() };
         let body = Body::Forget(Forget { texts: texts.clone(), records, before });
-        match rights.propose(asker, &Command { request: None, author, body }, deadline).await? {
+        match rights.propose(asker, &Command { request: None, author, body, extension: None }, deadline).await? {
             Outcome::Accepted { revision, .. } => Ok(revision),
             Outcome::Rejected(reject) => Err(ApiError::new(ErrorCode::Invalid, reject.to_string())),
             other @ (Outcome::Stale { .. } | Outcome::Duplicate(_)) => {

@@ -74,7 +74,7 @@ impl Keeper {
         };
         let author = Author { name: "retention".to_owned(), clock_ms: wall_clock_ms() };
         // Proposed twice it is nothing the second time, so it needs no session.
-        let command = Command { request: None, author, body: Body::Compact { to, time } };
+        let command = Command { request: None, author, body: Body::Compact { to, time }, extension: None };
         match self.consensus.propose(command, Instant::now() + PROPOSE_TIMEOUT).await {
             Ok(Outcome::Accepted { revision, .. }) => {
                 info!(horizon = to.0, revision = revision.0, "old history was deleted");

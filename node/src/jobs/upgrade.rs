@@ -16,7 +16,7 @@ use std::time::Duration;
 
 use tokio::runtime::Handle;
 use tokio::sync::watch;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 use zyflow_machine::Level;
 use zyflow_machine::id::Revision;
@@ -27,6 +27,12 @@ use zyflow_storage::layout::{Layout, LayoutError};
 
 /// How often is looked whether there is something to do: a few heartbeats.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
+
+/// The same in a cluster that was just created, whose first project waits for the level.
+const NEW_LOOK_INTERVAL: Duration = Duration::from_millis(20);
+
+/// How long that project waits. A member that is down or too old keeps the level from rising.
+const NEW_LEVEL_WAIT: Duration = Duration::from_secs(2);
 
 /// How long one proposal may take.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -61,9 +67,18 @@ pub struct Upgrade {
     layout: Arc<Layout>,
     asked: watch::Sender<Asked>,
     due: watch::Receiver<Option<Instant>>,
+    is_new: bool,
 }
 
 impl Upgrade {
+    /// Gives a cluster that was just created a moment to reach the newest level.
+    pub(crate) async fn wait_if_new(&self) {
+        let deadline = Instant::now() + NEW_LEVEL_WAIT;
+        while self.is_new && is_starting(&self.consensus) && !self.asked.borrow().hold && Instant::now() < deadline {
+            sleep(NEW_LOOK_INTERVAL).await;
+        }
+    }
+
     /// What is known here.
     #[must_use]
     pub fn progress(&self) -> Progress {
@@ -121,8 +136,13 @@ impl Upgrader {
         let promised = layout.level()?;
         let asked = watch::Sender::new(Asked { now: false, hold: layout.is_level_held() });
         let (due, shown) = watch::channel(None);
-        let handle =
-            Upgrade { consensus: consensus.clone(), layout: Arc::clone(&layout), asked: asked.clone(), due: shown };
+        let handle = Upgrade {
+            consensus: consensus.clone(),
+            layout: Arc::clone(&layout),
+            asked: asked.clone(),
+            due: shown,
+            is_new,
+        };
         let service = Self { consensus, layout, files, after, is_new, asked, due, promised };
         service.say();
         Ok((service, handle))
@@ -130,13 +150,12 @@ impl Upgrader {
 
     /// Looks until the node stops.
     pub async fn run(mut self, mut stopped: watch::Receiver<bool>) {
-        let mut ticks = interval(LOOK_INTERVAL);
-        ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
+            let pause = if self.is_new && is_starting(&self.consensus) { NEW_LOOK_INTERVAL } else { LOOK_INTERVAL };
             tokio::select! {
                 // Whoever could say so is gone: that is a stop too.
                 _ = stopped.wait_for(|stop| *stop) => return,
-                _ = ticks.tick() => {}
+                () = sleep(pause) => {}
             }
             self.say();
             self.promise().await;
@@ -197,6 +216,10 @@ impl Upgrader {
             Err(error) => info!(error = %error_chain(&error), level = next.0, "the level isn't raised yet"),
         }
     }
+}
+
+fn is_starting(consensus: &Consensus) -> bool {
+    consensus.level() < Level::NEWEST && *consensus.tables().applied().borrow() <= NEW_CLUSTER_REVISIONS
 }
 
 /// How long a cluster waits. One that was made just now has no older program to go back to; one that this node joined may have.

@@ -7,7 +7,7 @@ use zyflow_api::v1::{self, ErrorCode, Event, RecordKind};
 use zyflow_api::{ApiError, message_bytes};
 use zyflow_machine::event::Fact;
 use zyflow_machine::id::{EventId, RecordId};
-use zyflow_machine::record::{Kind, Record};
+use zyflow_machine::record::{Kind, Record, RowKind};
 use zyflow_machine::signature::Signature;
 use zyflow_machine::view::{Stored, View};
 use zyflow_storage::tables::{Change, Row, TablesError, TablesView};
@@ -86,7 +86,7 @@ impl Filter {
             }
             let place = Place::of(view, row)?;
             if self.is_here(&place) {
-                events.push(event(row, place, first));
+                events.extend(event(row, place, first));
             }
         }
         Ok(events)
@@ -108,8 +108,9 @@ impl Filter {
     }
 
     fn says_yes(&self, row: &Row) -> bool {
-        !(self.hides_rights && row.stored.kind == Kind::Principal)
-            && (self.types.is_empty() || self.types.iter().any(|name| name == row.fact.name()))
+        let Some(fact) = &row.fact else { return false };
+        !(self.hides_rights && row.stored.kind == RowKind::Principal)
+            && (self.types.is_empty() || self.types.iter().any(|name| name == fact.name()))
             && self.author.as_ref().is_none_or(|author| Signature::names(&row.provenance.author.name, author))
     }
 
@@ -125,23 +126,25 @@ impl Place {
     fn of(view: &TablesView, row: &Row) -> Result<Self, TablesError> {
         let parent = row.stored.parent;
         match row.stored.kind {
-            Kind::Project => Self::in_project(view, row.id),
-            Kind::Change => Self::in_change(view, row.id),
-            Kind::Block => Ok(Self { task: Some(row.id), ..Self::in_change(view, parent)? }),
-            Kind::Conflict => {
+            RowKind::Project => Self::in_project(view, row.id),
+            RowKind::Change => Self::in_change(view, row.id),
+            RowKind::Block => Ok(Self { task: Some(row.id), ..Self::in_change(view, parent)? }),
+            RowKind::Conflict => {
                 let task = match &row.stored.record {
                     Some(Record::Conflict(conflict)) => conflict.block,
                     _ => None,
                 };
                 Ok(Self { task, ..Self::in_change(view, parent)? })
             }
-            Kind::Comment => match view.get(parent)? {
+            RowKind::Comment => match view.get(parent)? {
                 Some(task) => Ok(Self { task: Some(parent), ..Self::in_change(view, task.parent)? }),
                 None => Ok(Self { task: Some(parent), ..Self::default() }),
             },
             // Rights are no part of the project in which they count, or its readers would see them.
-            Kind::Principal => Ok(Self { project: None, ..Self::in_project(view, scope(&row.fact))? }),
-            Kind::Point | Kind::Retention | Kind::Restore => Ok(Self::default()),
+            RowKind::Principal => {
+                Ok(Self { project: None, ..Self::in_project(view, row.fact.as_ref().map_or(RecordId::ROOT, scope))? })
+            }
+            RowKind::Point | RowKind::Retention | RowKind::Restore | RowKind::Attachment => Ok(Self::default()),
         }
     }
 
@@ -175,21 +178,22 @@ pub(crate) fn project_of(view: &TablesView, row: &Row) -> Result<Option<RecordId
     Ok(Place::of(view, row)?.project)
 }
 
-fn event(row: &Row, place: Place, correlation: EventId) -> Event {
-    Event {
+fn event(row: &Row, place: Place, correlation: EventId) -> Option<Event> {
+    let (fact, kind) = (row.fact.as_ref()?, Kind::from_code(row.stored.kind.code())?);
+    Some(Event {
         id: row.stored.version.to_u64(),
         record: row.id.to_u64(),
-        kind: RecordKind::from(row.stored.kind).into(),
+        kind: RecordKind::from(kind).into(),
         change: place.change.map(RecordId::to_u64),
         project: place.project.map(RecordId::to_u64),
         provenance: Some((*row.provenance).clone().into()),
-        fact: Some(row.fact.clone().into()),
+        fact: Some(fact.clone().into()),
         task: place.task.map(RecordId::to_u64),
-        r#type: row.fact.name().to_owned(),
+        r#type: fact.name().to_owned(),
         correlation: correlation.to_u64(),
         project_name: place.project_name,
         change_path: place.change_path,
-    }
+    })
 }
 
 /// Events in portions that a message can hold; at least one portion.

@@ -24,7 +24,7 @@ use zyflow_api::v1::follow_response::{Block, Change as Followed, Item, Records};
 use zyflow_machine::Level;
 use zyflow_machine::event::Fact;
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::record::{Kind, Record};
+use zyflow_machine::record::{Record, RowKind};
 use zyflow_machine::view::{Stored, View};
 use zyflow_raft::{Consensus, Role};
 use zyflow_storage::tables::{Outline, Recorded, Row, Tables};
@@ -208,9 +208,9 @@ impl Heard {
 
     /// The leader counts for all, so that the sum over the nodes is the number of conflicts.
     fn count_conflicts(&self, change: &Recorded) {
-        for (at, _) in change.outlines().iter().enumerate().filter(|(_, row)| row.kind == Kind::Conflict) {
+        for (at, _) in change.outlines().iter().enumerate().filter(|(_, row)| row.kind == RowKind::Conflict) {
             let row = change.row(at);
-            if let (Fact::ConflictRecorded(_), Some(Record::Conflict(conflict))) = (&row.fact, &row.stored.record)
+            if let (Some(Fact::ConflictRecorded(_)), Some(Record::Conflict(conflict))) = (&row.fact, &row.stored.record)
                 && self.feeds.0.consensus.status().role == Role::Leader
             {
                 Metrics::count_conflict(conflict);
@@ -247,9 +247,9 @@ impl Heard {
     /// The project that a row is in, if a checkout looks at it at all.
     fn project_of(&mut self, row: &Outline) -> Option<RecordId> {
         match row.kind {
-            Kind::Project => Some(row.id),
-            Kind::Change => Some(row.parent),
-            Kind::Block => {
+            RowKind::Project => Some(row.id),
+            RowKind::Change => Some(row.parent),
+            RowKind::Block => {
                 let change = row.parent;
                 if let Some(project) = self.projects.get(&change) {
                     return Some(*project);
@@ -262,7 +262,13 @@ impl Heard {
                 self.projects.insert(change, project);
                 Some(project)
             }
-            Kind::Conflict | Kind::Comment | Kind::Point | Kind::Retention | Kind::Restore | Kind::Principal => None,
+            RowKind::Conflict
+            | RowKind::Comment
+            | RowKind::Point
+            | RowKind::Retention
+            | RowKind::Restore
+            | RowKind::Attachment
+            | RowKind::Principal => None,
         }
     }
 }
@@ -271,7 +277,7 @@ fn piece(revision: Revision, rows: impl Iterator<Item = Arc<Row>>) -> Piece {
     let mut records = Records { revision: revision.0, ..Records::default() };
     let mut bytes = 0;
     for row in rows {
-        if row.stored.kind == Kind::Project && row.stored.record.is_none() {
+        if row.stored.kind == RowKind::Project && row.stored.record.is_none() {
             // Whoever looks at the state is told that it is gone.
             return Piece::Missing;
         }
@@ -291,20 +297,20 @@ pub(crate) fn message(item: Item) -> Bytes {
 /// Adds a record as it is now, if followers are told of its kind. About as many bytes does it take.
 pub(crate) fn add(records: &mut Records, id: RecordId, stored: &Stored) -> usize {
     match (stored.kind, &stored.record) {
-        (Kind::Project, Some(Record::Project(project))) => {
+        (RowKind::Project, Some(Record::Project(project))) => {
             let record = zyflow_api::v1::ProjectRecord::from(project.clone());
             let bytes = record.encoded_len();
             records.project = Some(record);
             bytes
         }
-        (Kind::Change, record) => {
+        (RowKind::Change, record) => {
             let path = String::from_utf8_lossy(&stored.order).into_owned();
             let followed = Followed { id: id.to_u64(), path, deleted: record.is_none() };
             let bytes = followed.encoded_len();
             records.changes.push(followed);
             bytes
         }
-        (Kind::Block, record) => {
+        (RowKind::Block, record) => {
             let record = match record {
                 Some(Record::Block(block)) => Some(block.clone().into()),
                 _ => None,

@@ -292,10 +292,12 @@ async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunErro
     let (upgrader, upgrade) = Upgrader::new(consensus.clone(), Arc::clone(&layout), files.clone(), after, is_new)
         .map_err(part("the data folder can't be used"))?;
     tokio::spawn(upgrader.run(stopped.clone()));
+    let propose = ProposeService::new(rights.clone()).with_upgrade(upgrade.clone());
     let about =
         About { config: config.clone(), validity, lineage, started, runtime: files, joining, keys, upgrade, breakers };
     let feeds = start_feeds(&consensus, &tables, &stopped)?;
     let services = (
+        propose,
         SyncService::new(rights.clone(), feeds, lineage),
         QueryService::new(rights.clone(), answers),
         AdminService::new(about, rights.clone(), Arc::clone(&checkouts)),
@@ -465,12 +467,12 @@ impl Probe for NodeProbe {
     }
 }
 
-type Services = (SyncService, QueryService, AdminService, ReplayService, BackupService, AuthService);
+type Services = (ProposeService, SyncService, QueryService, AdminService, ReplayService, BackupService, AuthService);
 
 async fn serve_api(
     incoming: mpsc::Receiver<io::Result<ApiStream>>,
     rights: Rights,
-    (sync, query, admin, replay, backup, auth): Services,
+    (propose, sync, query, admin, replay, backup, auth): Services,
     mut stopped: watch::Receiver<bool>,
 ) {
     use zyflow_api::MESSAGE_BYTES_MAX;
@@ -478,7 +480,7 @@ async fn serve_api(
         admin_server, auth_server, backup_server, lookup_server, propose_server, query_server, replay_server,
         watch_server,
     };
-    let propose = propose_server::ProposeServer::new(ProposeService::new(rights.clone()));
+    let propose = propose_server::ProposeServer::new(propose);
     let watch = watch_server::WatchServer::new(WatchService::new(rights.clone(), stopped.clone()));
     let auth = auth_server::AuthServer::new(auth);
     let (health, health_service) = tonic_health::server::health_reporter();

@@ -445,7 +445,7 @@ mod tests {
     fn a_command_is_named_after_what_it_does_however_it_is_wrapped() {
         let release = Body::Release { task: RecordId::from_u64(7), holder: None };
         let expected = vec![Expected { record: RecordId::from_u64(7), revision: Revision(1) }];
-        let command = Command { request: None, author: Author::default(), body: release.clone() };
+        let command = Command { request: None, author: Author::default(), body: release.clone(), extension: None };
         assert_eq!(kind(&command.body), "release");
         assert_eq!(kind(&Body::Expecting { expected, body: Box::new(release) }), "release");
         assert_eq!(KINDS.iter().collect::<BTreeSet<_>>().len(), KINDS.len());

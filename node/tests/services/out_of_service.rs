@@ -18,7 +18,8 @@ use super::support::{LINEAGE, Node, soon};
 async fn checkouts_and_backups_get_nothing_of_a_state_that_is_not_believed() {
     let node = Node::start().await;
     let body = Body::CreateProject { name: "web".to_owned(), files: vec!["tasks.md".to_owned()] };
-    let command = Command { request: None, author: Author { name: "test".to_owned(), clock_ms: 0 }, body };
+    let command =
+        Command { request: None, author: Author { name: "test".to_owned(), clock_ms: 0 }, body, extension: None };
     node.consensus.propose(command, soon()).await.unwrap();
     node.consensus.read_barrier(Consistency::Linearizable, soon()).await.unwrap();
     let cluster = NodeCluster::new(Rights::new(node.consensus.clone(), node.tables.clone()), None);

@@ -15,8 +15,8 @@ pub(crate) async fn serve(visitor: Visitor, request: Request) -> Response {
         .disable_allowed_hosts()
         .with_legacy_session_mode(false)
         .with_json_response(true);
-    let hosted = visitor.hosted.clone();
+    let server = visitor.hosted.tools().with_identity(&visitor.credential.token.hash());
     let service =
-        StreamableHttpService::new(move || Ok(hosted.tools()), Arc::new(NeverSessionManager::default()), config);
+        StreamableHttpService::new(move || Ok(server.clone()), Arc::new(NeverSessionManager::default()), config);
     Box::pin(service.handle(request)).await.into_response()
 }

@@ -2,7 +2,7 @@
 
 use zyflow_machine::command::{BlockOp, Body, Command, TaskField};
 use zyflow_machine::id::RecordId;
-use zyflow_machine::record::Kind;
+use zyflow_machine::record::RowKind;
 use zyflow_storage::tables::{self, Tables, TablesError};
 use zyflow_storage::types::{Entry, EntryPayload};
 
@@ -43,12 +43,12 @@ pub(super) fn takes_long(entry: &tables::Entry, tables: &Tables) -> Result<bool,
 }
 
 fn reads_or_changes_much(body: &Body, tables: &Tables) -> Result<bool, TablesError> {
-    let is_far = |kind: Kind, parent: RecordId| Ok(!tables.has_children_at_hand(kind, parent)?);
+    let is_far = |kind: RowKind, parent: RecordId| Ok(!tables.has_children_at_hand(kind, parent)?);
     match body {
         Body::Rollback { .. } | Body::DeleteChange { .. } | Body::MoveChange { .. } | Body::Forget(_) => Ok(true),
-        Body::CreateChange { project, ops, .. } => Ok(ops.iter().any(walks) || is_far(Kind::Change, *project)?),
+        Body::CreateChange { project, ops, .. } => Ok(ops.iter().any(walks) || is_far(RowKind::Change, *project)?),
         Body::Edit { change, ops, .. } => {
-            Ok(ops.iter().any(walks) || (ops.iter().any(needs_neighbours) && is_far(Kind::Block, *change)?))
+            Ok(ops.iter().any(walks) || (ops.iter().any(needs_neighbours) && is_far(RowKind::Block, *change)?))
         }
         Body::SetTask { fields, .. } | Body::Claim { fields, .. } => Ok(fields.iter().any(is_blockers)),
         Body::Expecting { body, .. } | Body::Checked { body, .. } => reads_or_changes_much(body, tables),

@@ -140,7 +140,7 @@ mod tests {
         let mut sharing = Sharing::default();
         let mut entries: Vec<usize> = Vec::new();
         for body in bodies {
-            let joins = sharing.admits(&Command { request: None, author: Author::default(), body });
+            let joins = sharing.admits(&Command { request: None, author: Author::default(), body, extension: None });
             match entries.last_mut().filter(|_| joins) {
                 Some(last) => *last += 1,
                 None => entries.push(1),

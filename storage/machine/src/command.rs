@@ -1,6 +1,9 @@
 //! What can be asked of the cluster. A log entry holds a sealed [`Batch`] of commands.
 
 mod entry;
+mod extension;
+
+pub use extension::{Extension, Step};
 
 use crate::forget::Texts;
 use crate::id::{ClusterTime, RecordId, RequestId, Revision};
@@ -27,6 +30,18 @@ pub struct Command {
     pub author: Author,
     /// What is asked.
     pub body: Body,
+    /// Since level 5. [`crate::format::encode_batch`] stores it after the commands, so older batches keep their bytes.
+    #[serde(skip)]
+    pub extension: Option<Box<Extension>>,
+}
+
+impl Command {
+    /// The level since which the command exists.
+    #[must_use]
+    pub fn since(&self) -> Level {
+        let body = self.body.since();
+        if self.extension.is_some() && body < Level(5) { Level(5) } else { body }
+    }
 }
 
 /// Who asks: kept with the event, never compared. See [`crate::signature`] for what is true of the name.

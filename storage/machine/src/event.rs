@@ -3,7 +3,7 @@
 use crate::command::{Author, NewBlock, TaskField};
 use crate::id::{ClusterTime, EventId, RecordId, RequestId, Revision};
 use crate::record::{
-    Claim, Comment, Conflict, Keep, Kind, OrderKey, Point, Policy, Record, Restore, RightsChange, Settled, Status,
+    Claim, Comment, Conflict, Keep, OrderKey, Point, Policy, Record, Restore, RightsChange, RowKind, Settled, Status,
 };
 use serde::{Deserialize, Serialize};
 
@@ -245,7 +245,7 @@ pub struct RowChange {
     /// Which record.
     pub id: RecordId,
     /// Its kind, also where it is gone.
-    pub kind: Kind,
+    pub kind: RowKind,
     /// What it belongs to, also where it is gone.
     pub parent: RecordId,
     /// What it is ordered by among its siblings, also where it is gone.
@@ -254,8 +254,8 @@ pub struct RowChange {
     pub record: Option<Record>,
     /// The version before, where there was one.
     pub previous: Option<EventId>,
-    /// What happened.
-    pub fact: Fact,
+    /// What happened; `None` for an attachment, which has no events.
+    pub fact: Option<Fact>,
 }
 
 /// Who did it and when: stored with every version that a command made.

@@ -4,7 +4,7 @@ use crate::command::{NewBlock, TaskField};
 use crate::event::{Event, Fact, RowChange};
 use crate::id::{EventId, RecordId, Revision};
 use crate::record::{
-    Block, Change, Conflict, Field, KIND_TASK, Kind, OrderKey, Principal, Project, Record, Retention, Status,
+    Block, Change, Conflict, Field, KIND_TASK, OrderKey, Principal, Project, Record, Retention, RowKind, Status,
     TaskFields,
 };
 use crate::view::Stored;
@@ -37,7 +37,7 @@ pub fn evolve(event: Event, current: Option<&Stored>) -> Result<RowChange, Misfi
         (Some(record), _) => (record.kind(), record.parent(), record.order(event.record)),
         (None, None) => return Err(Misfit { event: event.id }),
     };
-    Ok(RowChange { version: event.id, id: event.record, kind, parent, order, record, previous, fact: event.fact })
+    Ok(RowChange { version: event.id, id: event.record, kind, parent, order, record, previous, fact: Some(event.fact) })
 }
 
 /// Since level 4: the same conflict, comment or point in other words.
@@ -112,22 +112,23 @@ fn created(fact: &Fact, at: Revision) -> Option<Record> {
 /// The record that was deleted, as the fact says that it was; `None` where it doesn't say so.
 fn revived(gone: &Stored, fact: &Fact, at: Revision) -> Option<Record> {
     match (gone.kind, fact) {
-        (Kind::Change, Fact::ChangeRestored { path }) => {
+        (RowKind::Change, Fact::ChangeRestored { path }) => {
             Some(Record::Change(Change { project: gone.parent, path: path.clone() }))
         }
-        (Kind::Block, Fact::BlockRestored { order, block, fields }) => {
+        (RowKind::Block, Fact::BlockRestored { order, block, fields }) => {
             Some(Record::Block(restored(gone.parent, order, block, fields, at)))
         }
         (
-            Kind::Project
-            | Kind::Change
-            | Kind::Block
-            | Kind::Conflict
-            | Kind::Comment
-            | Kind::Point
-            | Kind::Retention
-            | Kind::Restore
-            | Kind::Principal,
+            RowKind::Project
+            | RowKind::Change
+            | RowKind::Block
+            | RowKind::Conflict
+            | RowKind::Comment
+            | RowKind::Point
+            | RowKind::Retention
+            | RowKind::Restore
+            | RowKind::Attachment
+            | RowKind::Principal,
             _,
         ) => None,
     }
@@ -173,6 +174,7 @@ fn changed(record: &Record, fact: &Fact, at: Revision) -> Option<Fate> {
             | Record::Point(_)
             | Record::Retention(_)
             | Record::Restore(_)
+            | Record::Attachment(_)
             | Record::Principal(_),
             _,
         ) => None,
@@ -302,22 +304,4 @@ fn set_kind(block: &mut Block, kind: u8, at: Revision) {
 
 fn new_task(status: Status, at: Revision) -> Box<TaskFields> {
     Box::new(TaskFields { status: Field::new(status, at), ..TaskFields::default() })
-}
-
-impl Kind {
-    /// What people call a record of that kind.
-    #[must_use]
-    pub fn noun(self) -> &'static str {
-        match self {
-            Self::Project => "project",
-            Self::Change => "change",
-            Self::Block => "block",
-            Self::Conflict => "conflict",
-            Self::Comment => "comment",
-            Self::Point => "rollback point",
-            Self::Retention => "retention",
-            Self::Restore => "restore",
-            Self::Principal => "principal",
-        }
-    }
 }

@@ -10,7 +10,9 @@
 
 use crate::command::{Author, NewBlock, NewConflict, TaskField};
 use crate::event::{Fact, Provenance};
-use crate::record::{Block, Claim, Comment, Conflict, Kind, Point, Policy, Record, RightsChange, Settled, TaskFields};
+use crate::record::{
+    Attached, Block, Claim, Comment, Conflict, Point, Policy, Record, RightsChange, RowKind, Settled, TaskFields,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -111,7 +113,18 @@ impl Texts {
                 self.clean_set(&mut principal.groups);
                 self.clean_all(principal.tokens.values_mut().map(|token| &mut token.note));
             }
+            Record::Attachment(attachment) => self.clean_attached(&mut attachment.value),
             Record::Retention(_) | Record::Restore(_) => {}
+        }
+    }
+
+    pub(crate) fn clean_attached(&self, value: &mut Attached) {
+        match value {
+            Attached::Settings(_) => {}
+            Attached::Ticket(ticket) => {
+                self.clean_all([&mut ticket.holder, &mut ticket.user, &mut ticket.worker]);
+                self.clean_all(ticket.queue_assignee.as_mut().map(|(name, _)| name));
+            }
         }
     }
 
@@ -125,23 +138,31 @@ impl Texts {
             Record::Change(change) => self.are_in(&change.path),
             Record::Point(point) => self.are_in(&point.name),
             Record::Principal(_) => true,
-            Record::Block(_) | Record::Conflict(_) | Record::Comment(_) | Record::Retention(_) | Record::Restore(_) => {
-                false
-            }
+            Record::Block(_)
+            | Record::Conflict(_)
+            | Record::Comment(_)
+            | Record::Retention(_)
+            | Record::Restore(_)
+            | Record::Attachment(_) => false,
         }
     }
 
     /// Takes them out of what a record is ordered by among its siblings, where that is a name.
-    pub fn clean_order(&self, kind: Kind, order: &mut Vec<u8>) {
+    pub fn clean_order(&self, kind: RowKind, order: &mut Vec<u8>) {
         match kind {
-            Kind::Project | Kind::Change | Kind::Point | Kind::Principal => {
+            RowKind::Project | RowKind::Change | RowKind::Point | RowKind::Principal => {
                 if let Ok(name) = str::from_utf8(order)
                     && self.are_in(name)
                 {
                     *order = self.taken_out_of(name).into_bytes();
                 }
             }
-            Kind::Block | Kind::Conflict | Kind::Comment | Kind::Retention | Kind::Restore => {}
+            RowKind::Block
+            | RowKind::Conflict
+            | RowKind::Comment
+            | RowKind::Retention
+            | RowKind::Restore
+            | RowKind::Attachment => {}
         }
     }
 

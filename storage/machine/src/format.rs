@@ -92,9 +92,13 @@ pub enum FormatError {
 /// A batch as bytes.
 #[must_use]
 pub fn encode_batch(batch: &Batch) -> Vec<u8> {
-    match batch.commands.iter().map(|command| command.body.since()).max().unwrap_or_default() {
+    match batch.commands.iter().map(Command::since).max().unwrap_or_default() {
         Level::FIRST => encode(BATCH_FORMAT, batch),
-        level => encode(LEVEL_FORMAT, &(level, batch)),
+        level @ Level(..5) => encode(LEVEL_FORMAT, &(level, batch)),
+        level => {
+            let extensions: Vec<_> = batch.commands.iter().map(|command| &command.extension).collect();
+            encode(LEVEL_FORMAT, &(level, batch, extensions))
+        }
     }
 }
 
@@ -104,8 +108,11 @@ pub fn encode_batch(batch: &Batch) -> Vec<u8> {
 /// Never: the length of everything in a command is known.
 #[must_use]
 pub fn encoded_len(command: &Command) -> usize {
-    postcard::serialize_with_flavor(command, postcard::ser_flavors::Size::default())
-        .expect("invariant: every length is known")
+    fn len(value: &impl Serialize) -> usize {
+        postcard::serialize_with_flavor(value, postcard::ser_flavors::Size::default())
+            .expect("invariant: every length is known")
+    }
+    len(command) + command.extension.as_ref().map_or(0, len)
 }
 
 /// The batch in `bytes`.
@@ -115,7 +122,20 @@ pub fn encoded_len(command: &Command) -> usize {
 pub fn decode_batch(bytes: &[u8]) -> Result<Batch, FormatError> {
     match level_of("batch", bytes)? {
         Level::FIRST => decode("batch", BATCH_FORMAT, bytes),
-        _ => decode("batch", LEVEL_FORMAT, bytes).map(|(_, batch): (Level, Batch)| batch),
+        Level(..5) => decode("batch", LEVEL_FORMAT, bytes).map(|(_, batch): (Level, Batch)| batch),
+        _ => {
+            let (_, mut batch, extensions): (Level, Batch, Vec<_>) = decode("batch", LEVEL_FORMAT, bytes)?;
+            if extensions.len() != batch.commands.len() {
+                return Err(FormatError::Inconsistent {
+                    what: "batch",
+                    why: "commands and extensions differ in number",
+                });
+            }
+            for (command, extension) in batch.commands.iter_mut().zip(extensions) {
+                command.extension = extension;
+            }
+            Ok(batch)
+        }
     }
 }
 

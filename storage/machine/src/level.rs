@@ -9,7 +9,8 @@
 //!   level 3   rights: Kind::Principal, Body::SetRights and Checked, when rights changed last in the machine's header
 //!   level 4   Body::Forget, conflicts, comments and points that are said anew, when something was forgotten last in the machine's header,
 //!             packed rows in the tables
-//!   level 5   idempotency keys: sessions that open with their first accepted command
+//!   level 5   idempotency keys: sessions that open with their first accepted command; extensions of commands,
+//!             attachments of records; finishing a task ends its claim; a budget for cycle checks
 //! ```
 //!
 //! Rules, for whoever adds a command, a field, a limit, a rule of deciding or a text that the machine makes:

@@ -107,6 +107,9 @@ pub const BLOCKED_BY_PER_TASK_MAX: usize = 64;
 /// Tasks visited while looking for a cycle of blocked-by: bounds the time that one command takes while applying.
 pub const BLOCKED_BY_WALK_MAX: usize = 10_000;
 
+/// Tasks visited by all cycle checks of one command, since level 5. A long chain would otherwise take quadratic time.
+pub const CYCLE_CHECK_VISITS_MAX: usize = 500_000;
+
 /// Things that one command may expect to be unchanged: a task, its change and its project, some times over.
 pub const EXPECTED_PER_COMMAND_MAX: usize = 16;
 

@@ -12,7 +12,7 @@
 //! a command says; a view that can't be read is the only error, and then the machine must be thrown away.
 
 use crate::command::{Batch, Body, Command};
-use crate::decide::{Cause, Halt, ROLLBACK_NOT_FIRST, decide};
+use crate::decide::{Cause, Halt, ROLLBACK_NOT_FIRST, decide_command};
 use crate::digest::Digest;
 use crate::event::{Provenance, RowChange};
 use crate::format::{self, FormatError, HEADER_FORMAT, LEVEL_FORMAT};
@@ -21,7 +21,7 @@ use crate::level::Level;
 use crate::limits::{self, check};
 use crate::outcome::{Outcome, Reject};
 use crate::planted::{Bug, is_planted};
-use crate::record::Kind;
+use crate::record::RowKind;
 use crate::rows::Rows;
 use crate::scratch::{OUT_OF_ORDINALS, Scratch};
 use crate::session::{Seen, Sessions};
@@ -204,7 +204,10 @@ impl Machine {
         } else {
             (None, &command.body)
         };
-        scratch.begin(Provenance { author: command.author.clone(), time: self.time, request: command.request });
+        scratch.begin(
+            self.level,
+            Provenance { author: command.author.clone(), time: self.time, request: command.request },
+        );
         let performed = match seen.filter(|seen| *seen < self.rights) {
             Some(seen) => Err(Reject::RightsChanged { seen, changed: self.rights }.into()),
             None => self.perform(scratch, command, body),
@@ -218,7 +221,7 @@ impl Machine {
             if body.forgets().is_some() {
                 self.forgotten = revision;
             }
-            if scratch.has_changed(Kind::Principal) {
+            if scratch.has_changed(RowKind::Principal) {
                 self.rights = revision;
             }
             self.rows = self.rows.add(scratch.commit());
@@ -259,7 +262,11 @@ impl Machine {
             (Body::CloseSession, None) => {
                 Err(Reject::Invalid("only a request of a session can close it".to_owned()).into())
             }
-            (body, _) => decide(scratch, Cause { author: &command.author.name, now: self.time }, body),
+            (body, _) => {
+                let cause =
+                    Cause { author: &command.author.name, now: self.time, extension: command.extension.as_deref() };
+                decide_command(scratch, cause, body)
+            }
         }
     }
 

@@ -5,7 +5,7 @@ use crate::event::RowChange;
 use crate::forget::Texts;
 use crate::id::{RecordId, Revision};
 use crate::machine::Effects;
-use crate::record::{Kind, Record};
+use crate::record::{Record, RowKind};
 use crate::view::{Changed, Stored, View, is_gone};
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
@@ -17,7 +17,7 @@ use std::sync::Arc;
 pub struct MapView {
     versions: BTreeMap<RecordId, Vec<Arc<Stored>>>,
     /// Where the newest version of each record stands, deleted ones included.
-    places: BTreeSet<(Kind, RecordId, Vec<u8>, RecordId)>,
+    places: BTreeSet<(RowKind, RecordId, Vec<u8>, RecordId)>,
 }
 
 impl MapView {
@@ -59,14 +59,14 @@ impl MapView {
     }
 
     /// All records of that kind and parent, deleted ones included, by order.
-    pub fn all(&self, kind: Kind, parent: RecordId) -> impl Iterator<Item = RecordId> {
+    pub fn all(&self, kind: RowKind, parent: RecordId) -> impl Iterator<Item = RecordId> {
         self.siblings(kind, parent, &[]).map(|(_, id)| id)
     }
 
     /// The oldest revision that can be read.
     #[must_use]
     pub fn horizon(&self) -> Revision {
-        let mut kept = self.live(Kind::Retention, RecordId::ROOT);
+        let mut kept = self.live(RowKind::Retention, RecordId::ROOT);
         let retention = kept.next().and_then(|(_, id)| self.newest(id)?.record.as_ref());
         match retention {
             Some(Record::Retention(retention)) => retention.horizon,
@@ -125,7 +125,7 @@ impl MapView {
     #[must_use]
     pub fn text(&self, change: RecordId) -> String {
         let mut text = String::new();
-        for (_, id) in self.live(Kind::Block, change) {
+        for (_, id) in self.live(RowKind::Block, change) {
             if let Some(Record::Block(block)) = self.newest(id).and_then(|stored| stored.record.as_ref()) {
                 text.extend([&block.lead, &block.mark.value, &block.text.value].map(String::as_str));
             }
@@ -163,13 +163,13 @@ impl MapView {
         self.newest(id).is_some_and(|stored| stored.record.is_some())
     }
 
-    fn siblings(&self, kind: Kind, parent: RecordId, from: &[u8]) -> impl Iterator<Item = (&Vec<u8>, RecordId)> {
+    fn siblings(&self, kind: RowKind, parent: RecordId, from: &[u8]) -> impl Iterator<Item = (&Vec<u8>, RecordId)> {
         let from = (kind, parent, from.to_vec(), RecordId::ROOT);
         let places = self.places.range((Bound::Included(from), Bound::Unbounded));
         places.take_while(move |place| (place.0, place.1) == (kind, parent)).map(|place| (&place.2, place.3))
     }
 
-    fn live(&self, kind: Kind, parent: RecordId) -> impl Iterator<Item = (&Vec<u8>, RecordId)> {
+    fn live(&self, kind: RowKind, parent: RecordId) -> impl Iterator<Item = (&Vec<u8>, RecordId)> {
         self.siblings(kind, parent, &[]).filter(|(_, id)| self.is_live(*id))
     }
 }
@@ -190,7 +190,7 @@ impl View for MapView {
         Ok(found.filter(|stored| !is_gone(stored.version, stored.record.is_some(), horizon)).cloned())
     }
 
-    fn changed(&self, kind: Kind, parent: RecordId, revision: Revision) -> Result<Vec<Changed>, Infallible> {
+    fn changed(&self, kind: RowKind, parent: RecordId, revision: Revision) -> Result<Vec<Changed>, Infallible> {
         assert!(revision >= self.horizon(), "what changed since {revision} is below the horizon {}", self.horizon());
         let all: BTreeSet<RecordId> = self.all(kind, parent).collect();
         let newer = all.into_iter().filter_map(|id| {
@@ -200,14 +200,14 @@ impl View for MapView {
         newer.map(|(id, now)| Ok(Changed { id, now, then: self.get_at(id, revision)? })).collect()
     }
 
-    fn find(&self, kind: Kind, parent: RecordId, order: &[u8]) -> Result<Option<RecordId>, Infallible> {
+    fn find(&self, kind: RowKind, parent: RecordId, order: &[u8]) -> Result<Option<RecordId>, Infallible> {
         let mut here = self.siblings(kind, parent, order).take_while(|(place, _)| *place == order);
         Ok(here.find(|(_, id)| self.is_live(*id)).map(|(_, id)| id))
     }
 
     fn next(
         &self,
-        kind: Kind,
+        kind: RowKind,
         parent: RecordId,
         after: Option<&[u8]>,
     ) -> Result<Option<(Vec<u8>, RecordId)>, Infallible> {
@@ -220,7 +220,7 @@ impl View for MapView {
         Ok(next.map(|(order, id)| (order.clone(), id)))
     }
 
-    fn children(&self, kind: Kind, parent: RecordId) -> Result<Vec<(Vec<u8>, RecordId)>, Infallible> {
+    fn children(&self, kind: RowKind, parent: RecordId) -> Result<Vec<(Vec<u8>, RecordId)>, Infallible> {
         Ok(self.live(kind, parent).map(|(order, id)| (order.clone(), id)).collect())
     }
 }

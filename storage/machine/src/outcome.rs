@@ -4,6 +4,9 @@ use crate::id::{ClusterTime, EventId, RecordId, Revision};
 use crate::record::Status;
 use serde::{Deserialize, Serialize};
 
+/// Starts the [`Reject::Invalid`] for a claim id that is no longer valid, if no other worker has the task.
+pub const CLAIM_ENDED: &str = "your claim has ended";
+
 /// The answer to one command: part of the replicated state, so it must be the same on every node.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {

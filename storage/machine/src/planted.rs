@@ -18,6 +18,8 @@ pub enum Bug {
     RetryDoneTwice,
     /// A task can be taken from whoever has it.
     TaskTakenTwice,
+    /// A claim from the queue renews the claim of another worker with the same name.
+    SameNameRenews,
     /// A right that was taken away stays.
     RightKept,
     /// A watch that begins again is told the last event again.
@@ -38,13 +40,14 @@ pub enum Bug {
 
 impl Bug {
     /// All of them.
-    pub const ALL: [Self; 14] = [
+    pub const ALL: [Self; 15] = [
         Self::LogNotSynced,
         Self::StaleRead,
         Self::ExpectedIgnored,
         Self::GroupHalfDone,
         Self::RetryDoneTwice,
         Self::TaskTakenTwice,
+        Self::SameNameRenews,
         Self::RightKept,
         Self::EventRepeated,
         Self::RowMissing,
@@ -65,6 +68,7 @@ impl Bug {
             Self::GroupHalfDone => "group-half-done",
             Self::RetryDoneTwice => "retry-done-twice",
             Self::TaskTakenTwice => "task-taken-twice",
+            Self::SameNameRenews => "same-name-renews",
             Self::RightKept => "right-kept",
             Self::EventRepeated => "event-repeated",
             Self::RowMissing => "row-missing",

@@ -4,13 +4,19 @@
 //! path within the project, of a block its fractional order key, of a conflict, comment or restore its own id, of a point its name, of
 //! the one retention a constant, of a principal its name; so every lookup the machine needs is one ordered index.
 
+mod attachment;
 mod conflict;
+mod kind;
 mod principal;
 mod retention;
+mod ticket;
 
+pub use attachment::{Attached, Attachment, Settings};
 pub use conflict::{CONFLICT_FIELDS, Conflict, ConflictClass, Settled, Severity};
+pub use kind::{Kind, RowKind};
 pub use principal::{CLIENTS, ParseRoleError, Principal, RightsChange, Role, Token};
 pub use retention::{Keep, Retention};
+pub use ticket::{Extent, Ticket};
 
 use crate::command::TaskField;
 use crate::id::{ClusterTime, RecordId, Revision};
@@ -21,66 +27,6 @@ use std::fmt;
 /// The stored code of the one block kind that has a mark and runtime fields (`zyflow_spec::BlockKind::Task`). Every other
 /// code is text to the machine, also one that a newer proposer uses.
 pub const KIND_TASK: u8 = 2;
-
-/// The kinds of records.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum Kind {
-    /// A named set of changes that checkouts are bound to.
-    Project,
-    /// One `tasks.md`.
-    Change,
-    /// A heading, a task, a paragraph or a blank of a change.
-    Block,
-    /// Two values of one field of which one lost.
-    Conflict,
-    /// What somebody said about a task.
-    Comment,
-    /// A named revision.
-    Point,
-    /// How much of the history is kept: one record for the whole cluster.
-    Retention,
-    /// That everything after a revision was undone by a restore from a backup.
-    Restore,
-    /// Somebody, or a group, with their rights. Since level 3.
-    Principal,
-}
-
-impl Kind {
-    /// All of them.
-    pub const ALL: [Self; 9] = [
-        Self::Project,
-        Self::Change,
-        Self::Block,
-        Self::Conflict,
-        Self::Comment,
-        Self::Point,
-        Self::Retention,
-        Self::Restore,
-        Self::Principal,
-    ];
-
-    /// The number that is stored.
-    #[must_use]
-    pub fn code(self) -> u8 {
-        match self {
-            Self::Project => 1,
-            Self::Change => 2,
-            Self::Block => 3,
-            Self::Conflict => 4,
-            Self::Comment => 5,
-            Self::Point => 6,
-            Self::Retention => 7,
-            Self::Restore => 8,
-            Self::Principal => 9,
-        }
-    }
-
-    /// The kind that a stored number means.
-    #[must_use]
-    pub fn from_code(code: u8) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.code() == code)
-    }
-}
 
 /// A value and the revision that last changed it.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -119,6 +65,8 @@ pub enum Record {
     Restore(Restore),
     /// See [`Principal`].
     Principal(Principal),
+    /// See [`Attachment`].
+    Attachment(Box<Attachment>),
 }
 
 /// A named set of changes that checkouts are bound to.
@@ -394,6 +342,10 @@ impl Restore {
 }
 
 impl TaskFields {
+    pub(crate) fn is_finished_with_claim(&self) -> bool {
+        !self.status.value.is_open() && self.claim.value.is_some()
+    }
+
     /// Whether `field` has that value already.
     #[must_use]
     pub fn has(&self, field: &TaskField) -> bool {
@@ -457,17 +409,18 @@ impl TaskFields {
 impl Record {
     /// What kind it is.
     #[must_use]
-    pub fn kind(&self) -> Kind {
+    pub fn kind(&self) -> RowKind {
         match self {
-            Self::Project(_) => Kind::Project,
-            Self::Change(_) => Kind::Change,
-            Self::Block(_) => Kind::Block,
-            Self::Conflict(_) => Kind::Conflict,
-            Self::Comment(_) => Kind::Comment,
-            Self::Point(_) => Kind::Point,
-            Self::Retention(_) => Kind::Retention,
-            Self::Restore(_) => Kind::Restore,
-            Self::Principal(_) => Kind::Principal,
+            Self::Project(_) => RowKind::Project,
+            Self::Change(_) => RowKind::Change,
+            Self::Block(_) => RowKind::Block,
+            Self::Conflict(_) => RowKind::Conflict,
+            Self::Comment(_) => RowKind::Comment,
+            Self::Point(_) => RowKind::Point,
+            Self::Retention(_) => RowKind::Retention,
+            Self::Restore(_) => RowKind::Restore,
+            Self::Principal(_) => RowKind::Principal,
+            Self::Attachment(_) => RowKind::Attachment,
         }
     }
 
@@ -479,6 +432,7 @@ impl Record {
                 RecordId::ROOT
             }
             Self::Change(change) => change.project,
+            Self::Attachment(attachment) => attachment.owner,
             Self::Comment(comment) => comment.task,
             Self::Block(block) => block.change,
             Self::Conflict(conflict) => conflict.change,
@@ -495,6 +449,7 @@ impl Record {
             Self::Conflict(_) | Self::Comment(_) | Self::Restore(_) => id.to_u64().to_be_bytes().to_vec(),
             Self::Point(point) => point.name.clone().into_bytes(),
             Self::Retention(_) => Retention::ORDER.to_vec(),
+            Self::Attachment(attachment) => attachment.value.key(),
             Self::Principal(principal) => principal.name.clone().into_bytes(),
         }
     }

@@ -12,13 +12,14 @@
 
 use crate::decide::{Decided, Halt};
 use crate::digest::Digest;
-use crate::event::{Event, Fact, Provenance};
+use crate::event::{Event, Fact, Provenance, RowChange};
 use crate::evolve::evolve;
 use crate::format;
 use crate::id::{EventId, ORDINALS_MAX, RecordId, Revision};
+use crate::level::Level;
 use crate::order_key::fold;
 use crate::outcome::Reject;
-use crate::record::Kind;
+use crate::record::{Attached, Attachment, Record, RowKind};
 use crate::rows::{NewRow, Rows};
 use crate::view::{Changed, Stored, View};
 use std::cell::{Cell, OnceCell, RefCell};
@@ -28,13 +29,13 @@ use std::sync::Arc;
 
 /// An order and the record that stands there.
 type Standing = (Vec<u8>, RecordId);
-type Address = (Kind, RecordId, Vec<u8>, RecordId);
+type Address = (RowKind, RecordId, Vec<u8>, RecordId);
 
 /// What is needed of a row without fetching it from [`Rows`].
 struct Made {
     id: RecordId,
     version: EventId,
-    kind: Kind,
+    kind: RowKind,
     parent: RecordId,
     is_live: bool,
     summand: Digest,
@@ -58,10 +59,21 @@ enum Latest {
     Undone(Arc<Stored>),
 }
 
+/// The state of one command's checks for dependency cycles.
+#[derive(Default)]
+pub(crate) struct CycleChecks {
+    pub(crate) blockers: BTreeSet<RecordId>,
+    pub(crate) visits: usize,
+}
+
 /// A view that can be written to, one command at a time.
 pub(crate) struct Scratch<'v, V: View> {
     view: &'v V,
     revision: Revision,
+    level: Level,
+    pub(crate) cycle_checks: RefCell<CycleChecks>,
+    /// Tasks that this command has left closed but claimed.
+    finished_with_claim: Vec<RecordId>,
     ordinal: u32,
     ordinal_at_start: u32,
     rows: &'v mut dyn Rows,
@@ -89,6 +101,9 @@ impl<'v, V: View> Scratch<'v, V> {
         Self {
             view,
             revision,
+            level: Level::FIRST,
+            cycle_checks: RefCell::default(),
+            finished_with_claim: Vec::new(),
             ordinal: 0,
             ordinal_at_start: 0,
             rows,
@@ -109,13 +124,34 @@ impl<'v, V: View> Scratch<'v, V> {
         self.revision
     }
 
+    pub(crate) fn level(&self) -> Level {
+        self.level
+    }
+
+    /// The command's first event, which must exist.
+    pub(crate) fn first_event(&self) -> EventId {
+        self.made[self.committed].version
+    }
+
+    /// Whether the command has created this record.
+    pub(crate) fn is_new(&self, id: RecordId) -> bool {
+        (id.0.revision(), id.0.ordinal()) >= (self.revision, self.ordinal_at_start)
+    }
+
+    pub(crate) fn take_finished_with_claim(&mut self) -> Vec<RecordId> {
+        std::mem::take(&mut self.finished_with_claim)
+    }
+
     /// Whether the command has changed a record of this kind.
-    pub(crate) fn has_changed(&self, kind: Kind) -> bool {
+    pub(crate) fn has_changed(&self, kind: RowKind) -> bool {
         self.made[self.committed..].iter().any(|made| made.kind == kind)
     }
 
     /// Begins a command, which [`Scratch::commit`] or [`Scratch::undo`] ends.
-    pub(crate) fn begin(&mut self, provenance: Provenance) {
+    pub(crate) fn begin(&mut self, level: Level, provenance: Provenance) {
+        self.level = level;
+        self.cycle_checks.take();
+        self.finished_with_claim.clear();
         self.provenance = Some(Arc::new(provenance));
     }
 
@@ -172,9 +208,54 @@ impl<'v, V: View> Scratch<'v, V> {
         Ok(())
     }
 
+    /// The data of an attachment.
+    pub(crate) fn attached(&self, owner: RecordId, key: &[u8]) -> Decided<Option<Attached>, V> {
+        Ok(self.attachment(owner, key)?.and_then(|(_, stored)| Attached::of(&stored).cloned()))
+    }
+
+    /// Creates or replaces an attachment, unless it has this value already.
+    pub(crate) fn attach(&mut self, owner: RecordId, value: Attached) -> Decided<(), V> {
+        self.set_attachment(owner, value.key(), Some(value))
+    }
+
+    /// `None` deletes the attachment.
+    pub(crate) fn set_attachment(&mut self, owner: RecordId, key: Vec<u8>, value: Option<Attached>) -> Decided<(), V> {
+        let (id, current) = self.attachment(owner, &key)?.unzip();
+        if current.as_deref().and_then(Attached::of) == value.as_ref() {
+            return Ok(());
+        }
+        let version = self.take_id()?;
+        let change = RowChange {
+            version,
+            id: id.unwrap_or(RecordId(version)),
+            kind: RowKind::Attachment,
+            parent: owner,
+            order: key,
+            record: value.map(|value| Record::Attachment(Box::new(Attachment { owner, value }))),
+            previous: current.as_ref().map(|stored| stored.version),
+            fact: None,
+        };
+        self.put_row(change, current.as_ref());
+        Ok(())
+    }
+
+    fn attachment(&self, owner: RecordId, key: &[u8]) -> Decided<Option<(RecordId, Arc<Stored>)>, V> {
+        let Some(id) = self.find(RowKind::Attachment, owner, key)? else { return Ok(None) };
+        Ok(Some(id).zip(self.get(id)?))
+    }
+
     fn put(&mut self, event: Event, current: Option<&Arc<Stored>>) {
         let change = evolve(event, current.map(Arc::as_ref))
             .expect("invariant: decide makes only facts that fit the record it read");
+        if let Some(Record::Block(block)) = &change.record
+            && block.task.as_ref().is_some_and(|task| task.is_finished_with_claim())
+        {
+            self.finished_with_claim.push(change.id);
+        }
+        self.put_row(change, current);
+    }
+
+    fn put_row(&mut self, change: RowChange, current: Option<&Arc<Stored>>) {
         let (id, is_live) = (change.id, change.record.is_some());
         self.encoded.clear();
         format::append_record(&mut self.encoded, change.record.as_ref());
@@ -284,7 +365,7 @@ impl<'v, V: View> Scratch<'v, V> {
             return Ok(Some(stored));
         }
         let Some((stored, summand)) = self.view.get_summed(id).map_err(Halt::View)? else { return Ok(None) };
-        if matches!(stored.kind, Kind::Project | Kind::Change) {
+        if matches!(stored.kind, RowKind::Project | RowKind::Change) {
             parents.insert(id, Arc::clone(&stored));
         } else {
             self.read.set(summand.map(|summand| (stored.version, summand)));
@@ -303,7 +384,7 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     /// See [`View::changed`]; `revision` is before this entry's.
-    pub(crate) fn changed(&self, kind: Kind, parent: RecordId, revision: Revision) -> Decided<Vec<Changed>, V> {
+    pub(crate) fn changed(&self, kind: RowKind, parent: RecordId, revision: Revision) -> Decided<Vec<Changed>, V> {
         let mut changed = self.view.changed(kind, parent, revision).map_err(Halt::View)?;
         changed.retain(|each| !self.latest.contains_key(&each.id));
         let from = (kind, parent, Vec::new(), RecordId::ROOT);
@@ -318,7 +399,7 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     /// See [`View::find`].
-    pub(crate) fn find(&self, kind: Kind, parent: RecordId, order: &[u8]) -> Decided<Option<RecordId>, V> {
+    pub(crate) fn find(&self, kind: RowKind, parent: RecordId, order: &[u8]) -> Decided<Option<RecordId>, V> {
         let from = (kind, parent, order.to_vec(), RecordId::ROOT);
         let here = self
             .places()
@@ -334,7 +415,7 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     /// See [`View::next`].
-    pub(crate) fn next(&self, kind: Kind, parent: RecordId, after: Option<&[u8]>) -> Decided<Option<Standing>, V> {
+    pub(crate) fn next(&self, kind: RowKind, parent: RecordId, after: Option<&[u8]>) -> Decided<Option<Standing>, V> {
         let here = self.next_here(kind, parent, after);
         let mut below = self.view.next(kind, parent, after).map_err(Halt::View)?;
         while let Some((order, id)) = &below
@@ -358,7 +439,7 @@ impl<'v, V: View> Scratch<'v, V> {
         self.latest.get(&id).is_some_and(|latest| self.order(latest) != order)
     }
 
-    fn next_here(&self, kind: Kind, parent: RecordId, after: Option<&[u8]>) -> Option<Standing> {
+    fn next_here(&self, kind: RowKind, parent: RecordId, after: Option<&[u8]>) -> Option<Standing> {
         let last = RecordId::from_u64(u64::MAX);
         let from = match after {
             Some(order) => Bound::Excluded((kind, parent, order.to_vec(), last)),
@@ -369,7 +450,7 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     /// See [`View::children`].
-    pub(crate) fn children(&self, kind: Kind, parent: RecordId) -> Decided<Vec<Standing>, V> {
+    pub(crate) fn children(&self, kind: RowKind, parent: RecordId) -> Decided<Vec<Standing>, V> {
         let mut all = self.view.children(kind, parent).map_err(Halt::View)?;
         all.retain(|(_, id)| !self.latest.contains_key(id));
         let from = (kind, parent, Vec::new(), RecordId::ROOT);
@@ -383,7 +464,7 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     /// See [`View::count`].
-    pub(crate) fn count(&self, kind: Kind, parent: RecordId) -> Decided<usize, V> {
+    pub(crate) fn count(&self, kind: RowKind, parent: RecordId) -> Decided<usize, V> {
         let mut count = self.view.count(kind, parent).map_err(Halt::View)?;
         let from = (kind, parent, Vec::new(), RecordId::ROOT);
         for (_, _, _, id) in self.places().range(from..).take_while(|place| (place.0, place.1) == (kind, parent)) {
@@ -395,7 +476,7 @@ impl<'v, V: View> Scratch<'v, V> {
     }
 
     /// See [`View::alike`].
-    pub(crate) fn alike(&self, kind: Kind, parent: RecordId, folded: &str) -> Decided<Vec<Standing>, V> {
+    pub(crate) fn alike(&self, kind: RowKind, parent: RecordId, folded: &str) -> Decided<Vec<Standing>, V> {
         let mut alike = self.view.alike(kind, parent, folded).map_err(Halt::View)?;
         alike.retain(|(_, id)| !self.latest.contains_key(id));
         let from = (kind, parent, Vec::new(), RecordId::ROOT);

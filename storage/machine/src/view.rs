@@ -3,7 +3,7 @@
 use crate::digest::Digest;
 use crate::id::{EventId, RecordId, Revision};
 use crate::order_key::fold;
-use crate::record::{Kind, Record};
+use crate::record::{Record, RowKind};
 use std::sync::Arc;
 
 /// A version of a record.
@@ -12,7 +12,7 @@ pub struct Stored {
     /// The event that made it.
     pub version: EventId,
     /// Its kind, also where it is gone.
-    pub kind: Kind,
+    pub kind: RowKind,
     /// What it belongs to, also where it is gone.
     pub parent: RecordId,
     /// What it is ordered by, also where it is gone (a deleted block keeps its place, so that others can anchor to it).
@@ -70,13 +70,13 @@ pub trait View {
     ///
     /// # Errors
     /// Where the storage can't be read, or `revision` is below the horizon.
-    fn changed(&self, kind: Kind, parent: RecordId, revision: Revision) -> Result<Vec<Changed>, Self::Error>;
+    fn changed(&self, kind: RowKind, parent: RecordId, revision: Revision) -> Result<Vec<Changed>, Self::Error>;
 
     /// The live record of that kind, parent and order.
     ///
     /// # Errors
     /// Where the storage can't be read.
-    fn find(&self, kind: Kind, parent: RecordId, order: &[u8]) -> Result<Option<RecordId>, Self::Error>;
+    fn find(&self, kind: RowKind, parent: RecordId, order: &[u8]) -> Result<Option<RecordId>, Self::Error>;
 
     /// The first record of that kind and parent, deleted ones included, whose order is greater than `after` (`None` = the first of all).
     ///
@@ -84,7 +84,7 @@ pub trait View {
     /// Where the storage can't be read.
     fn next(
         &self,
-        kind: Kind,
+        kind: RowKind,
         parent: RecordId,
         after: Option<&[u8]>,
     ) -> Result<Option<(Vec<u8>, RecordId)>, Self::Error>;
@@ -93,13 +93,13 @@ pub trait View {
     ///
     /// # Errors
     /// Where the storage can't be read.
-    fn children(&self, kind: Kind, parent: RecordId) -> Result<Vec<(Vec<u8>, RecordId)>, Self::Error>;
+    fn children(&self, kind: RowKind, parent: RecordId) -> Result<Vec<(Vec<u8>, RecordId)>, Self::Error>;
 
     /// How many those are.
     ///
     /// # Errors
     /// Where the storage can't be read.
-    fn count(&self, kind: Kind, parent: RecordId) -> Result<usize, Self::Error> {
+    fn count(&self, kind: RowKind, parent: RecordId) -> Result<usize, Self::Error> {
         Ok(self.children(kind, parent)?.len())
     }
 
@@ -107,7 +107,7 @@ pub trait View {
     ///
     /// # Errors
     /// Where the storage can't be read.
-    fn alike(&self, kind: Kind, parent: RecordId, folded: &str) -> Result<Vec<(Vec<u8>, RecordId)>, Self::Error> {
+    fn alike(&self, kind: RowKind, parent: RecordId, folded: &str) -> Result<Vec<(Vec<u8>, RecordId)>, Self::Error> {
         let mut children = self.children(kind, parent)?;
         children.retain(|(order, _)| fold(&String::from_utf8_lossy(order)) == folded);
         Ok(children)

@@ -198,7 +198,7 @@ fn every_batch() -> [(&'static str, Batch); 5] {
 
 fn sealed<const N: usize>(bodies: [Body; N]) -> Batch {
     let commands = bodies.into_iter().zip([None, Some(request())].into_iter().cycle());
-    let commands = commands.map(|(body, request)| Command { request, author: author(), body });
+    let commands = commands.map(|(body, request)| Command { request, author: author(), body, extension: None });
     Batch { stamped: ClusterTime(1_790_000_000_000), commands: commands.collect() }
 }
 
@@ -211,14 +211,14 @@ fn expecting() -> Batch {
     let body = Body::Expecting { expected, body };
     Batch {
         stamped: ClusterTime(1_790_000_000_000),
-        commands: vec![Command { request: Some(request()), author: author(), body }],
+        commands: vec![Command { request: Some(request()), author: author(), body, extension: None }],
     }
 }
 
 fn group() -> Batch {
     let bodies =
         vec![Body::Release { task: id(2, 7), holder: None }, Body::Comment { task: id(2, 7), text: text("why?") }];
-    let command = Command { request: Some(request()), author: author(), body: Body::Group { bodies } };
+    let command = Command { request: Some(request()), author: author(), body: Body::Group { bodies }, extension: None };
     Batch { stamped: ClusterTime(1_790_000_000_000), commands: vec![command] }
 }
 
@@ -422,7 +422,10 @@ fn a_machine_at_rest() {
     let (mut machine, mut view) = (Machine::new(), MapView::new());
     let entry = |bodies: Vec<(Option<RequestId>, Body)>| Batch {
         stamped: ClusterTime(1_790_000_000_000),
-        commands: bodies.into_iter().map(|(request, body)| Command { request, author: author(), body }).collect(),
+        commands: bodies
+            .into_iter()
+            .map(|(request, body)| Command { request, author: author(), body, extension: None })
+            .collect(),
     };
     let request = |seq| Some(RequestId { session: SessionId(id(1, 0).0), seq });
     let create = Body::CreateProject { name: text("demo"), files: vec![text("*.md")] };
@@ -539,7 +542,7 @@ fn rights() {
     let of_bot = |change| Body::SetRights { name: text("build-bot"), change };
     let checked = Body::Checked { rights: Revision(9), body: Box::new(of_bot(RightsChange::Confirmed)) };
     let commands = every_change_of_rights().map(of_bot).into_iter().chain([checked]);
-    let commands = commands.map(|body| Command { request: None, author: author(), body }).collect();
+    let commands = commands.map(|body| Command { request: None, author: author(), body, extension: None }).collect();
     let batch = Batch { stamped: ClusterTime(1_790_000_000_000), commands };
     let principal = Principal {
         name: text("build-bot"),

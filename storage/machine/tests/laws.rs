@@ -13,7 +13,7 @@ use zyflow_machine::evolve::evolve;
 use zyflow_machine::format::{decode_batch, decode_outcome, decode_record, encode_batch};
 use zyflow_machine::id::{ClusterTime, RecordId, RequestId, Revision, SessionId};
 use zyflow_machine::outcome::Outcome;
-use zyflow_machine::record::{Block, Field, Kind, Record, TaskFields};
+use zyflow_machine::record::{Block, Field, Record, RowKind, TaskFields};
 use zyflow_machine::view::View;
 use zyflow_machine::{Machine, MapView};
 
@@ -46,10 +46,10 @@ fn bare(view: &MapView) -> Bare {
             Some(Record::Project(project)) => project.name,
             other => panic!("{other:?} is no project"),
         };
-        let blocks = view.children(Kind::Block, id).unwrap().into_iter().map(|(_, block)| bare_block(view, block));
+        let blocks = view.children(RowKind::Block, id).unwrap().into_iter().map(|(_, block)| bare_block(view, block));
         changes.insert((project, change.path.clone()), blocks.collect());
     }
-    let conflicts = view.records().filter(|(_, record)| record.kind() == Kind::Conflict).count();
+    let conflicts = view.records().filter(|(_, record)| record.kind() == RowKind::Conflict).count();
     Bare { changes, conflicts }
 }
 
@@ -73,7 +73,7 @@ fn bare_block(view: &MapView, id: RecordId) -> Block {
 fn place(view: &MapView, id: RecordId) -> RecordId {
     let Some(stored) = view.get(id).unwrap() else { return RecordId::from_u64(u64::from(u32::MAX)) };
     let parent = stored.parent;
-    let siblings = view.children(Kind::Block, parent).unwrap();
+    let siblings = view.children(RowKind::Block, parent).unwrap();
     let at = siblings.iter().position(|(_, block)| *block == id).unwrap_or(siblings.len());
     RecordId::from_u64(u64::try_from(at).unwrap())
 }
@@ -106,7 +106,7 @@ fn random_histories_reach_every_fact_and_every_answer() {
             let ids = Ids::of(&node);
             let effects = node.apply(wishes.into_iter().map(|wish| wish.resolve(&ids)).collect());
             for (row, _) in &effects.rows {
-                *facts.entry(variant(&row.fact)).or_insert(0) += 1;
+                *facts.entry(variant(row.fact.as_ref().unwrap())).or_insert(0) += 1;
             }
             for outcome in &effects.outcomes {
                 let answer = if let Outcome::Rejected(reject) = outcome { variant(reject) } else { variant(outcome) };
@@ -285,7 +285,7 @@ proptest! {
             let effects = node.apply(wishes.into_iter().map(|wish| wish.resolve(&ids)).collect());
             for (row, _) in effects.rows {
                 let current = rebuilt.get(row.id).unwrap();
-                let again = evolve(Event { id: row.version, record: row.id, fact: row.fact.clone() }, current.as_deref());
+                let again = evolve(Event { id: row.version, record: row.id, fact: row.fact.clone().unwrap() }, current.as_deref());
                 prop_assert_eq!(again.as_ref(), Ok(&row));
                 rebuilt.commit(&[row]);
             }

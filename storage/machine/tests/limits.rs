@@ -9,7 +9,7 @@ use zyflow_machine::command::{
 use zyflow_machine::id::{ClusterTime, ORDINALS_MAX, RecordId, Revision};
 use zyflow_machine::limits;
 use zyflow_machine::outcome::{Outcome, Reject};
-use zyflow_machine::record::{ConflictClass, Kind, Policy, Record, Status};
+use zyflow_machine::record::{ConflictClass, Policy, Record, RowKind, Status};
 use zyflow_machine::view::{Changed, Stored, View};
 
 fn limit_of(outcome: &Outcome) -> Option<(&str, u64, u64)> {
@@ -164,7 +164,7 @@ fn cases(change: RecordId, task: RecordId, project: RecordId, over: usize) -> Ve
 fn each_limit_is_the_last_size_that_is_taken() {
     let mut node = Node::default();
     let (change, blocks) = node.change("tasks.md", vec![block("[ ] One")]);
-    let project = node.view.find(Kind::Project, RecordId::ROOT, b"p").unwrap().unwrap();
+    let project = node.view.find(RowKind::Project, RecordId::ROOT, b"p").unwrap().unwrap();
     for (what, limit, body) in cases(change, blocks[0], project, 1) {
         let before = node.view.clone();
         let outcome = node.run(body);
@@ -328,19 +328,19 @@ impl View for Broken {
         Err(Gone)
     }
 
-    fn changed(&self, _: Kind, _: RecordId, _: Revision) -> Result<Vec<Changed>, Gone> {
+    fn changed(&self, _: RowKind, _: RecordId, _: Revision) -> Result<Vec<Changed>, Gone> {
         Err(Gone)
     }
 
-    fn find(&self, _: Kind, _: RecordId, _: &[u8]) -> Result<Option<RecordId>, Gone> {
+    fn find(&self, _: RowKind, _: RecordId, _: &[u8]) -> Result<Option<RecordId>, Gone> {
         Err(Gone)
     }
 
-    fn next(&self, _: Kind, _: RecordId, _: Option<&[u8]>) -> Result<Option<(Vec<u8>, RecordId)>, Gone> {
+    fn next(&self, _: RowKind, _: RecordId, _: Option<&[u8]>) -> Result<Option<(Vec<u8>, RecordId)>, Gone> {
         Err(Gone)
     }
 
-    fn children(&self, _: Kind, _: RecordId) -> Result<Vec<(Vec<u8>, RecordId)>, Gone> {
+    fn children(&self, _: RowKind, _: RecordId) -> Result<Vec<(Vec<u8>, RecordId)>, Gone> {
         Err(Gone)
     }
 }

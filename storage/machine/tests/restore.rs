@@ -29,7 +29,8 @@ fn project() -> Body {
 }
 
 fn run(machine: &mut Machine, view: &mut MapView, at: Revision, body: Body) -> Outcome {
-    let command = Command { request: None, author: Author { name: "ann".to_owned(), clock_ms: 0 }, body };
+    let command =
+        Command { request: None, author: Author { name: "ann".to_owned(), clock_ms: 0 }, body, extension: None };
     let batch = Batch { stamped: ClusterTime(60), commands: vec![command] };
     let effects = machine.apply(view, at, &batch).unwrap();
     view.commit_effects(&effects);

@@ -12,7 +12,7 @@ use zyflow_machine::command::{Anchor, BlockOp, Body, EditMode, Scope};
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::limits;
 use zyflow_machine::outcome::{Outcome, Reject};
-use zyflow_machine::record::{Block, Kind, Policy, Record, Settlement};
+use zyflow_machine::record::{Block, Policy, Record, RowKind, Settlement};
 use zyflow_machine::view::View;
 
 /// What a rollback puts back of a record.
@@ -26,14 +26,14 @@ enum Plain {
 
 fn changes(view: &MapView, scope: Scope) -> Vec<RecordId> {
     match scope {
-        Scope::All => projects(view).into_iter().flat_map(|id| view.all(Kind::Change, id)).collect(),
-        Scope::Project(project) => view.all(Kind::Change, project).collect(),
+        Scope::All => projects(view).into_iter().flat_map(|id| view.all(RowKind::Change, id)).collect(),
+        Scope::Project(project) => view.all(RowKind::Change, project).collect(),
         Scope::Change(change) => vec![change],
     }
 }
 
 fn projects(view: &MapView) -> Vec<RecordId> {
-    view.all(Kind::Project, RecordId::ROOT).collect()
+    view.all(RowKind::Project, RecordId::ROOT).collect()
 }
 
 /// Every record that there ever was in a scope.
@@ -45,8 +45,8 @@ fn ids(view: &MapView, scope: Scope) -> Vec<RecordId> {
     };
     for change in changes(view, scope) {
         ids.push(change);
-        ids.extend(view.all(Kind::Block, change));
-        ids.extend(view.all(Kind::Conflict, change));
+        ids.extend(view.all(RowKind::Block, change));
+        ids.extend(view.all(RowKind::Conflict, change));
     }
     ids
 }
@@ -117,7 +117,8 @@ fn check_state(node: &Node, scope: Scope, to: Revision, before: &MapView) {
         assert!(is.contains_key(id), "{id} was {was:?} and isn't there");
     }
     let touched: BTreeSet<RecordId> = ids(&node.view, scope).into_iter().collect();
-    for (id, record) in before.records().filter(|(id, record)| !touched.contains(id) && record.kind() != Kind::Point) {
+    for (id, record) in before.records().filter(|(id, record)| !touched.contains(id) && record.kind() != RowKind::Point)
+    {
         assert_eq!(node.record(id).as_ref(), Some(record), "{id} is outside of the scope");
     }
     check_places(&node.view);
@@ -126,7 +127,7 @@ fn check_state(node: &Node, scope: Scope, to: Revision, before: &MapView) {
 /// No two live blocks of a change stand at one place.
 fn check_places(view: &MapView) {
     for change in changes(view, Scope::All) {
-        let blocks = view.children(Kind::Block, change).unwrap();
+        let blocks = view.children(RowKind::Block, change).unwrap();
         assert!(blocks.is_sorted_by(|(one, _), (next, _)| one < next), "two blocks of {change} share a place");
     }
 }
@@ -336,7 +337,7 @@ fn a_mass_deletion_makes_a_point() {
             command(Body::DeleteChange { change: edited, base: Revision(before.0 + 1) }),
         ];
         node.apply(both);
-        let points: Vec<_> = node.view.children(Kind::Point, RecordId::ROOT).unwrap();
+        let points: Vec<_> = node.view.children(RowKind::Point, RecordId::ROOT).unwrap();
         let names: Vec<_> = points.iter().map(|(name, _)| String::from_utf8_lossy(name).into_owned()).collect();
         let wanted = [before.0, before.0 + 1].map(|at| format!("before-deletion-{at}"));
         assert_eq!(names, if is_many { wanted.to_vec() } else { Vec::new() });
@@ -344,8 +345,8 @@ fn a_mass_deletion_makes_a_point() {
             let Some(Record::Point(point)) = node.record(point) else { panic!("no point") };
             assert!(point.is_automatic && point.revision == before);
             node.create(roll_back(Scope::All, point.revision));
-            assert_eq!(node.view.children(Kind::Block, edited).unwrap().len(), count + 1);
-            assert_eq!(node.view.children(Kind::Block, deleted).unwrap().len(), count);
+            assert_eq!(node.view.children(RowKind::Block, edited).unwrap().len(), count + 1);
+            assert_eq!(node.view.children(RowKind::Block, deleted).unwrap().len(), count);
         }
     }
 }
@@ -381,7 +382,7 @@ fn a_full_list_of_points_gives_up_its_oldest_automatic_one() {
         node.apply(chunk.to_vec());
     }
     let names = |node: &Node| {
-        let points = node.view.children(Kind::Point, RecordId::ROOT).unwrap();
+        let points = node.view.children(RowKind::Point, RecordId::ROOT).unwrap();
         points.into_iter().map(|(name, _)| String::from_utf8(name).unwrap()).collect::<BTreeSet<_>>()
     };
     assert_eq!(names(&node).len(), limits::POINTS_MAX);

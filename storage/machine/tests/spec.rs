@@ -6,7 +6,7 @@ use proptest::sample::Index;
 use zyflow_machine::command::{Anchor, BlockOp, Body, EditMode, NewBlock};
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::outcome::Outcome;
-use zyflow_machine::record::{KIND_TASK, Kind, Record};
+use zyflow_machine::record::{KIND_TASK, Record, RowKind};
 use zyflow_machine::view::View;
 use zyflow_spec::{Block, BlockKind, Content, Known, Op, diff, merge3, parse};
 
@@ -42,7 +42,7 @@ fn known(node: &Node, change: RecordId) -> Vec<Known<RecordId>> {
         }
         other => panic!("{other:?} is no block"),
     };
-    node.view.children(Kind::Block, change).unwrap().into_iter().map(|(_, id)| of(id)).collect()
+    node.view.children(RowKind::Block, change).unwrap().into_iter().map(|(_, id)| of(id)).collect()
 }
 
 fn edit(node: &mut Node, change: RecordId, base: Revision, ops: Vec<Op<RecordId>>) -> Outcome {

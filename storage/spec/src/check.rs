@@ -1,6 +1,6 @@
 //! What can be said about one file: the report behind `zyflow spec check`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
@@ -9,9 +9,10 @@ use crate::convention::Convention;
 use crate::dialect::rules::rules_of;
 use crate::dialect::{Dialect, detect, others};
 use crate::encoding::{decode, encode};
-use crate::facts::{facts, id_key, waves_in};
+use crate::facts::{facts, waves_in};
 use crate::parse::{Document, parse};
 use crate::problem::Problem;
+use crate::reference::{Flaw, IdIndex};
 use crate::unread::unread;
 
 /// At most this many broken references and as many unknown marks are reported for one file; the rest would only bury the first.
@@ -74,7 +75,11 @@ fn report(bytes: &[u8], convention_of: impl Fn(&Document) -> Convention) -> Chec
 /// What is odd about the tasks as they are read in a convention.
 fn found(blocks: &[Block], convention: &Convention) -> Vec<Problem> {
     let read = facts(blocks, convention);
-    let ids: BTreeSet<&str> = blocks.iter().filter_map(Block::explicit_id).map(id_key).collect();
+    let ids: IdIndex<()> = blocks.iter().filter_map(Block::explicit_id).map(|id| (id, ())).collect();
+    // `change#1.2` is in another file.
+    let is_missing = |id: &&String| {
+        id.find('#').is_none_or(|at| at == 0) && matches!(ids.resolve(id).1, Some(Flaw::Unknown | Flaw::OpenRange))
+    };
     let mut marks: BTreeMap<&str, (usize, usize)> = BTreeMap::new();
     let mut problems = Vec::new();
     let mut line = 1;
@@ -85,11 +90,11 @@ fn found(blocks: &[Block], convention: &Convention) -> Vec<Problem> {
                 *count += 1;
             }
             if rules_of(convention.dialect).is_closed {
-                let missing = facts.blocked_by.iter().filter(|id| !ids.contains(id_key(id)));
+                let missing = facts.blocked_by.iter().filter(is_missing);
                 problems.extend(missing.map(|id| Problem::BrokenDependency { line, id: id.clone() }));
             }
         } else if block.kind == BlockKind::Fence {
-            let missing = waves_in(&block.content.text).into_iter().filter(|(id, _)| !ids.contains(id_key(id)));
+            let missing = waves_in(&block.content.text).into_iter().filter(|(id, _)| ids.get(id).is_empty());
             problems.extend(missing.map(|(id, wave)| Problem::UnknownWaveTask { line, id, wave }));
         }
         line += block.line_ends();

@@ -52,6 +52,12 @@ pub fn express(blocks: &[&Block], task: usize, state: State, convention: &Conven
     if block.kind == BlockKind::Task { scene.of_task(state) } else { None }
 }
 
+/// Whether [`express`] needs the whole file for this task, and not only the task and its details.
+#[must_use]
+pub fn expression_needs_file(task: &Block, convention: &Convention) -> bool {
+    rules_of(convention.dialect).place == Place::Column || task.mark_place() == Some(MarkPlace::Cell)
+}
+
 struct Scene<'a> {
     blocks: &'a [&'a Block],
     task: usize,

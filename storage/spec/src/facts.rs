@@ -8,12 +8,14 @@
 //! one task is bounded by named limits.
 
 mod keys;
+mod references;
 mod tags;
 #[cfg(test)]
 mod tests;
 mod value;
 mod waves;
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -232,4 +234,24 @@ fn of_file(block: &Block, convention: &Convention) -> TaskFacts {
 pub(crate) fn id_key(id: &str) -> &str {
     let last = id.rsplit([' ', '\t']).next().unwrap_or(id);
     last.trim_start_matches('#').trim_end_matches('.')
+}
+
+/// The text without zero-width characters, direction marks and variation selectors, and with plain spaces.
+pub(crate) fn visible(text: &str) -> Cow<'_, str> {
+    if text.is_ascii() {
+        return text.into();
+    }
+    let is_hidden = |symbol: &char| matches!(symbol, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}' | '\u{fe00}'..='\u{fe0f}' | '\u{feff}');
+    let plain = |symbol: char| if symbol.is_whitespace() && !symbol.is_ascii() { ' ' } else { symbol };
+    text.chars().filter(|symbol| !is_hidden(symbol)).map(plain).collect()
+}
+
+/// The id at the start of a text.
+pub(crate) fn first_reference(text: &str) -> Option<String> {
+    references::leading(&visible(text)).next()
+}
+
+/// The date at the start of a text.
+pub(crate) fn leading_date(text: &str) -> Option<String> {
+    value::date(visible(text).trim_start()).map(str::to_owned)
 }

@@ -16,6 +16,7 @@
 //! - [`settle`]: what a project's [`Strategies`] make of the conflicts; [`severity`]: how much one matters.
 //! - [`detect`], [`Convention`]: which dialect a file follows, and what marks mean in it.
 //! - [`facts`], [`express`]: what a file says about its tasks as fields, and how a state is written into it.
+//! - [`outline()`], [`IdIndex`]: sections, subtasks, dependencies and the order that a plan implies.
 //! - [`add_task`], [`remove_task`], [`move_task`], [`reworded`]: what commands do to a file, written as the file writes it.
 //! - [`summarize`], [`check`]: counts, dialect and oddities of one file; [`unread`]: lines that look like tasks and are none.
 //!
@@ -42,8 +43,10 @@ mod merge;
 mod naming;
 mod ops;
 mod order;
+mod outline;
 mod parse;
 mod problem;
+mod reference;
 mod remembered;
 mod state;
 mod status;
@@ -61,7 +64,7 @@ pub use dialect::{Dialect, Summary, UnknownDialect, detect, is_archived, summari
 pub use diff::diff;
 pub use edit::{EditError, Target, add_task, move_task, remove_task, reworded, row_of_table, with_details};
 pub use encoding::{DecodeError, Encoding, FILE_BYTES_MAX, OtherEnds, decode, encode, has_conflict_markers};
-pub use express::{Expression, express};
+pub use express::{Expression, express, expression_needs_file};
 pub use facts::{FACT_BYTES_MAX, FACT_VALUES_MAX, TaskFacts, facts};
 pub use likeness::{common_places, common_words, holds_words_of, is_reworded, share_a_reference, without_format};
 pub use merge::{
@@ -70,8 +73,10 @@ pub use merge::{
 };
 pub use naming::rest_of_title;
 pub use ops::{Anchor, ApplyError, Op, Placed, apply};
+pub use outline::{Item, Outline, Section, outline};
 pub use parse::{BLOCK_BYTES_MAX, BLOCKS_MAX, Document, parse};
 pub use problem::{Problem, UnreadReason};
+pub use reference::{Flaw, IdIndex, REFERENCE_TASKS_MAX};
 pub use remembered::{keep_tasks, parse_cut, parse_known};
 pub use state::{State, UnknownState, Urgency};
 pub use unread::unread;

@@ -13,6 +13,7 @@ use rusqlite::{Connection, OptionalExtension};
 use zyflow_crypto::backup::ChainKeys;
 use zyflow_crypto::{KeyRing, LocalKey};
 use zyflow_machine::Digest;
+use zyflow_machine::Level;
 use zyflow_machine::event::Event;
 use zyflow_machine::evolve::evolve;
 use zyflow_machine::forget::is_left_of;
@@ -115,6 +116,8 @@ pub(super) struct State {
     pub(super) retention: Option<(RecordId, EventId, Retention)>,
     /// Whether it says anything of rights, and whether of those of the group of all clients.
     pub(super) has_rights: bool,
+    /// The lowest level that has all of its rows.
+    pub(super) level: Level,
     pub(super) has_clients: bool,
 }
 
@@ -154,6 +157,7 @@ pub(super) fn replay(
             time: None,
             retention: None,
             has_rights: false,
+            level: Level::FIRST,
             has_clients: false,
         },
         wanted,
@@ -263,7 +267,11 @@ impl Replay {
         }
         if let Some(Record::Principal(principal)) = &row.stored.record {
             self.state.has_rights = true;
+            self.state.level = self.state.level.max(Level(3));
             self.state.has_clients |= principal.name == CLIENTS;
+        }
+        if row.fact.is_none() {
+            self.state.level = Level(5);
         }
         if revision <= self.oldest || self.came.oldest_time.is_none() {
             self.came.oldest_time = Some(time);
@@ -299,7 +307,8 @@ impl Replay {
             (None, Some(previous)) if previous.revision() <= self.oldest => return Ok(()),
             (None, Some(_)) | (Some(_), None) => return Err(missing),
         };
-        let event = Event { id: given.version, record: given.id, fact: row.fact.clone() };
+        let Some(fact) = row.fact.clone() else { return Ok(()) };
+        let event = Event { id: given.version, record: given.id, fact };
         let made = evolve(event, stored.as_ref()).map_err(|_| "tells of what can't have happened")?;
         let stored = &row.stored;
         let is_same = (made.kind, made.parent) == (stored.kind, stored.parent)

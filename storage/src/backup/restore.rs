@@ -22,9 +22,9 @@ use zyflow_machine::command::Author;
 use zyflow_machine::event::{Event, Fact, Provenance};
 use zyflow_machine::evolve::evolve;
 use zyflow_machine::id::{ClusterTime, EventId, REVISION_MAX, RecordId, Revision};
-use zyflow_machine::record::{CLIENTS, Keep, Kind, Record, Restore, Retention};
+use zyflow_machine::record::{CLIENTS, Keep, Record, Restore, Retention, RowKind};
 use zyflow_machine::view::Stored;
-use zyflow_machine::{Digest, Level, Machine};
+use zyflow_machine::{Digest, Machine};
 
 use super::BackupError;
 use super::archive::{Archive, Object};
@@ -110,7 +110,7 @@ pub fn restore(
     }
     let horizon = mark.move_horizon(&replayed)?;
     let Mark { versions: marks, digest, .. } = mark;
-    let machine = Machine::begin_at(revision, time, digest, if cut.has_rights { Level(3) } else { Level::FIRST });
+    let machine = Machine::begin_at(revision, time, digest, cut.level);
     let position = Position { term: 0, leader: 0, index: revision.0 };
     let state = SavedState { position, membership: Some((position, roster(plan))), machine: machine.save().header };
     let mut versions = 0;
@@ -260,7 +260,7 @@ impl Mark {
         let order = Record::Retention(retention).order(id);
         let before = Stored {
             version,
-            kind: Kind::Retention,
+            kind: RowKind::Retention,
             parent: RecordId::ROOT,
             order,
             record: Some(Record::Retention(retention)),

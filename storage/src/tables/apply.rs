@@ -57,6 +57,7 @@ impl Shared {
                 let asked = forget::asked(&batch, &outcomes, revision);
                 if !asked.is_empty() {
                     self.begin_to_forget(&mut applier, asked)?;
+                    self.queue.invalidate(revision);
                 }
                 outcomes
             }
@@ -66,6 +67,7 @@ impl Shared {
         self.level.store(applier.machine.level().0, Ordering::Relaxed);
         self.forgotten.store(applier.machine.forgotten().0, Ordering::Relaxed);
         let change = Arc::new(rows.finish(revision));
+        self.queue.note(&change);
         self.publish(&change)?;
         self.say_rights(applier.machine.rights());
         self.enqueue(&mut applier, &change);

@@ -15,7 +15,7 @@ use zyflow_machine::event::{Fact, Provenance};
 use zyflow_machine::forget::Texts;
 use zyflow_machine::format;
 use zyflow_machine::id::{EventId, RecordId};
-use zyflow_machine::record::Kind;
+use zyflow_machine::record::RowKind;
 use zyflow_machine::view::Stored;
 
 use super::entry::Row;
@@ -30,7 +30,7 @@ pub(crate) struct Body {
 
 /// The parts of a body that make a version.
 pub(crate) struct Front<'a> {
-    kind: Kind,
+    kind: RowKind,
     parent: RecordId,
     pub(crate) order: &'a [u8],
     record: &'a [u8],
@@ -43,6 +43,14 @@ struct Parts<'a> {
     front: Front<'a>,
     fact: &'a [u8],
     provenance: &'a [u8],
+}
+
+impl Parts<'_> {
+    /// An attachment has no fact.
+    fn fact(&self) -> Result<Option<Fact>, TablesError> {
+        let fact = (self.front.kind != RowKind::Attachment).then(|| format::decode_fact(self.fact));
+        fact.transpose().map_err(undecodable("a fact"))
+    }
 }
 
 /// Where the parts of a body lie in what it was appended to.
@@ -61,7 +69,7 @@ impl Body {
     pub(crate) fn of_row(row: &Row) -> Self {
         let (mut plain, stored) = (Vec::new(), &row.stored);
         let record = format::encode_record(stored.record.as_ref());
-        append(&mut plain, stored.kind, stored.parent, &stored.order, (&record, &row.fact, &row.provenance));
+        append(&mut plain, stored.kind, stored.parent, &stored.order, (&record, row.fact.as_ref(), &row.provenance));
         Self { plain }
     }
 
@@ -85,13 +93,15 @@ impl Body {
         if let Some(record) = &mut record {
             texts.clean_record(record);
         }
-        let mut fact = format::decode_fact(parts.fact).map_err(undecodable("a fact"))?;
-        texts.clean_fact(&mut fact);
+        let mut fact = parts.fact()?;
+        if let Some(fact) = &mut fact {
+            texts.clean_fact(fact);
+        }
         let mut provenance = format::decode_provenance(parts.provenance).map_err(undecodable("a provenance"))?;
         texts.clean_provenance(&mut provenance);
         let mut clean = Vec::with_capacity(self.plain.len());
         let record = format::encode_record(record.as_ref());
-        append(&mut clean, front.kind, front.parent, &order, (&record, &fact, &provenance));
+        append(&mut clean, front.kind, front.parent, &order, (&record, fact.as_ref(), &provenance));
         Ok((clean != self.plain).then_some(Self { plain: clean }))
     }
 
@@ -110,7 +120,7 @@ impl Body {
             id,
             stored: Arc::new(parts.front.stored(version)?),
             previous,
-            fact: format::decode_fact(parts.fact).map_err(undecodable("a fact"))?,
+            fact: parts.fact()?,
             provenance: Arc::new(format::decode_provenance(parts.provenance).map_err(undecodable("a provenance"))?),
         })
     }
@@ -132,7 +142,7 @@ impl<'a> Front<'a> {
         let (order, rest) = part(rest)?;
         let (record, rest) = part(rest)?;
         let parent = RecordId::from_u64(u64::from_be_bytes(*parent));
-        Some(Self { kind: Kind::from_code(kind)?, parent, order, record, bytes: &bytes[..bytes.len() - rest.len()] })
+        Some(Self { kind: RowKind::from_code(kind)?, parent, order, record, bytes: &bytes[..bytes.len() - rest.len()] })
     }
 
     pub(super) fn stored(&self, version: EventId) -> Result<Stored, TablesError> {
@@ -152,17 +162,21 @@ fn undecodable(what: &'static str) -> impl FnOnce(format::FormatError) -> Tables
 /// Appends the body of a row, whose record is encoded already.
 pub(super) fn append(
     out: &mut Vec<u8>,
-    kind: Kind,
+    kind: RowKind,
     parent: RecordId,
     order: &[u8],
-    (record, fact, provenance): (&[u8], &Fact, &Provenance),
+    (record, fact, provenance): (&[u8], Option<&Fact>, &Provenance),
 ) -> Lies {
     out.extend_from_slice(&BODY_FORMAT.to_be_bytes());
     out.push(kind.code());
     out.extend_from_slice(&parent.to_u64().to_be_bytes());
     append_part(out, |out| out.extend_from_slice(order));
     let record = append_part(out, |out| out.extend_from_slice(record));
-    let fact = append_part(out, |out| format::append_fact(out, fact));
+    let fact = append_part(out, |out| {
+        if let Some(fact) = fact {
+            format::append_fact(out, fact);
+        }
+    });
     format::append_provenance(out, provenance);
     Lies { record, fact }
 }

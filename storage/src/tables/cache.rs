@@ -85,7 +85,7 @@ pub(super) fn bytes_of(stored: &Stored) -> usize {
 #[cfg(test)]
 mod tests {
     use zyflow_machine::id::RecordId;
-    use zyflow_machine::record::Kind;
+    use zyflow_machine::record::RowKind;
 
     use super::*;
 
@@ -96,7 +96,7 @@ mod tests {
         let version = |bytes| {
             Cached::Decoded(Arc::new(Stored {
                 version: id.0,
-                kind: Kind::Block,
+                kind: RowKind::Block,
                 parent: id,
                 order: vec![0; bytes],
                 record: None,

@@ -10,7 +10,7 @@ use std::sync::Arc;
 
 use zyflow_crypto::{LocalKey, LocalKeyError};
 use zyflow_machine::id::{EventId, RecordId, Revision, SessionId};
-use zyflow_machine::record::Kind;
+use zyflow_machine::record::RowKind;
 
 use super::body::{Body, malformed};
 use super::error::TablesError;
@@ -54,10 +54,15 @@ impl Codec {
     }
 
     /// The order as the head table's index has it. Keeps the order of blocks, conflicts and comments, hides the names of the rest.
-    pub(crate) fn place(&self, kind: Kind, parent: RecordId, order: &[u8]) -> Vec<u8> {
+    pub(crate) fn place(&self, kind: RowKind, parent: RecordId, order: &[u8]) -> Vec<u8> {
         match kind {
-            Kind::Block | Kind::Conflict | Kind::Comment | Kind::Restore => order.to_vec(),
-            Kind::Project | Kind::Change | Kind::Point | Kind::Retention | Kind::Principal => {
+            RowKind::Block | RowKind::Conflict | RowKind::Comment | RowKind::Restore => order.to_vec(),
+            RowKind::Project
+            | RowKind::Change
+            | RowKind::Point
+            | RowKind::Retention
+            | RowKind::Principal
+            | RowKind::Attachment => {
                 let mut hasher = blake3::Hasher::new_keyed(&self.lookup);
                 hasher.update(&[kind.code()]).update(&parent.to_u64().to_be_bytes()).update(order);
                 hasher.finalize().as_bytes()[..HASHED_ORDER_BYTES].to_vec()
@@ -66,10 +71,15 @@ impl Codec {
     }
 
     /// Does [`Codec::place`] keep the order?
-    pub(crate) fn keeps_order(kind: Kind) -> bool {
+    pub(crate) fn keeps_order(kind: RowKind) -> bool {
         match kind {
-            Kind::Block | Kind::Conflict | Kind::Comment | Kind::Restore => true,
-            Kind::Project | Kind::Change | Kind::Point | Kind::Retention | Kind::Principal => false,
+            RowKind::Block | RowKind::Conflict | RowKind::Comment | RowKind::Restore => true,
+            RowKind::Project
+            | RowKind::Change
+            | RowKind::Point
+            | RowKind::Retention
+            | RowKind::Principal
+            | RowKind::Attachment => false,
         }
     }
 

@@ -18,7 +18,7 @@ use zyflow_stdx::error_chain;
 use rusqlite::Connection;
 use zyflow_crypto::{Lineage, LocalKey};
 use zyflow_machine::id::{EventId, RecordId, SessionId};
-use zyflow_machine::record::{Kind, Record, Retention};
+use zyflow_machine::record::{Record, Retention, RowKind};
 
 use super::codec::{Codec, sealing};
 use super::config::TablesConfig;
@@ -254,7 +254,7 @@ pub(crate) fn load_state(
 
 /// How much of the history is kept, as the rows say.
 pub(crate) fn load_retention(connection: &Connection, codec: &Codec) -> Result<Retention, TablesError> {
-    let heads = read::family(connection, Kind::Retention, RecordId::ROOT)?;
+    let heads = read::family(connection, RowKind::Retention, RecordId::ROOT)?;
     let Some(head) = heads.iter().find(|head| head.is_live) else { return Ok(Retention::default()) };
     let missing = || TablesError::damaged("the retention has a place but no version");
     let sealed = read::newest(connection, head.id)?.ok_or_else(missing)?;

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use zyflow_machine::id::RecordId;
-use zyflow_machine::record::{Kind, Record};
+use zyflow_machine::record::{Record, RowKind};
 use zyflow_machine::view::View;
 
 use super::error::TablesError;
@@ -63,7 +63,7 @@ fn edited_changes(entry: &Recorded) -> Option<BTreeSet<RecordId>> {
     let mut changes = BTreeSet::new();
     for row in entry.outlines().iter().filter(|row| !row.is_runtime_only) {
         changes.insert(row.parent);
-        if row.kind != Kind::Block || changes.len() > CHANGES_MAX {
+        if row.kind != RowKind::Block || changes.len() > CHANGES_MAX {
             return None;
         }
     }

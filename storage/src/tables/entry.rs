@@ -64,8 +64,8 @@ pub struct Row {
     pub stored: Arc<Stored>,
     /// The version before, where there was one.
     pub previous: Option<EventId>,
-    /// What happened.
-    pub fact: Fact,
+    /// What happened; `None` for an attachment.
+    pub fact: Option<Fact>,
     /// Who did it, and when.
     pub provenance: Arc<Provenance>,
 }
@@ -87,7 +87,7 @@ const TOKEN_BYTES: usize = 128;
 pub(super) fn text_bytes(record: Option<&Record>) -> usize {
     let of = |text: &Option<String>| text.as_ref().map_or(0, String::len);
     match record {
-        None | Some(Record::Restore(_) | Record::Retention(_)) => 0,
+        None | Some(Record::Restore(_) | Record::Retention(_) | Record::Attachment(_)) => 0,
         Some(Record::Project(project)) => project.name.len() + project.files.iter().map(String::len).sum::<usize>(),
         Some(Record::Change(change)) => change.path.len(),
         Some(Record::Block(block)) => {

@@ -19,7 +19,7 @@ use zyflow_machine::command::Batch;
 use zyflow_machine::forget::Texts;
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::outcome::Outcome;
-use zyflow_machine::record::Kind;
+use zyflow_machine::record::RowKind;
 
 use super::Tables;
 use super::body::Body;
@@ -125,7 +125,7 @@ pub struct TextsFound {
     /// Live records that have any of them.
     pub live: Vec<RecordId>,
     /// Of those, what is called so: its kind, and its name without them.
-    pub named: Vec<(Kind, String)>,
+    pub named: Vec<(RowKind, String)>,
     /// Older versions that have any of them.
     pub past: u64,
     /// The first revision that has.

@@ -371,9 +371,9 @@ mod tests {
     use zyflow_machine::Level;
     use zyflow_machine::command::{Author, TaskField};
     use zyflow_machine::event::{Fact, Provenance, RowChange};
-    use zyflow_machine::record::Kind;
+    use zyflow_machine::record::RowKind;
 
-    const FAMILY: Family = (Kind::Block, RecordId::ROOT);
+    const FAMILY: Family = (RowKind::Block, RecordId::ROOT);
 
     fn id() -> RecordId {
         RecordId(EventId::new(Revision(1), 0).unwrap())
@@ -390,7 +390,16 @@ mod tests {
         let (kind, parent) = FAMILY;
         let fact = Fact::TaskSet { fields: vec![TaskField::Note(String::new())], mark: None };
         let provenance = Provenance { author: Author::default(), time: ClusterTime(0), request: None };
-        let row = RowChange { version, id: id(), kind, parent, order: vec![1], record: None, previous: None, fact };
+        let row = RowChange {
+            version,
+            id: id(),
+            kind,
+            parent,
+            order: vec![1],
+            record: None,
+            previous: None,
+            fact: Some(fact),
+        };
         Arc::new(Recorded::new(Revision(revision), vec![(row, Arc::new(provenance))], Level::NEWEST))
     }
 

@@ -2,14 +2,14 @@
 
 mod history;
 
-use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use zyflow_machine::event::{Fact, Provenance};
 use zyflow_machine::id::{ClusterTime, EventId, RecordId};
-use zyflow_machine::record::{Block, CLIENTS, Kind, Principal, Priority, Record, Retention, Status, TaskFields};
+use zyflow_machine::record::{Block, CLIENTS, Principal, Record, Retention, RowKind, Status, TaskFields};
 use zyflow_machine::view::{Stored, View};
+use zyflow_queue::Worker;
 
 use super::error::TablesError;
 use super::view::TablesView;
@@ -35,9 +35,8 @@ pub struct TaskFilter {
     pub text: Option<String>,
     /// Those in whose text, note, labels, requirements or comments this is, in either case.
     pub search: Option<String>,
-    /// Those that somebody can begin at this time: todo, not taken, waiting for no open task, and without open tasks nested below
-    /// them. The most urgent come first, then those that are due first.
-    pub ready_at: Option<ClusterTime>,
+    /// Those that are ready for this worker at this time, the most urgent first.
+    pub ready: Option<(Worker, ClusterTime)>,
     /// At most so many, the first in the order of projects, paths and lines (for ready ones, of urgency).
     pub limit: Option<usize>,
 }
@@ -70,7 +69,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn projects(&self) -> Result<Vec<Found>, TablesError> {
-        self.live(Kind::Project, RecordId::ROOT)
+        self.live(RowKind::Project, RecordId::ROOT)
     }
 
     /// The project of that name.
@@ -78,7 +77,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn project_named(&self, name: &str) -> Result<Option<Found>, TablesError> {
-        self.found(Kind::Project, RecordId::ROOT, name)
+        self.found(RowKind::Project, RecordId::ROOT, name)
     }
 
     /// The changes of a project, by path.
@@ -86,7 +85,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn changes(&self, project: RecordId) -> Result<Vec<Found>, TablesError> {
-        self.live(Kind::Change, project)
+        self.live(RowKind::Change, project)
     }
 
     /// All paths that changes of a project have or had, each with its newest record and whether that is deleted.
@@ -94,7 +93,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn paths(&self, project: RecordId) -> Result<Vec<(String, RecordId, bool)>, TablesError> {
-        let siblings = self.settle(self.siblings((Kind::Change, project)))?;
+        let siblings = self.settle(self.siblings((RowKind::Change, project)))?;
         let mut paths: Vec<(String, RecordId, bool)> = Vec::with_capacity(siblings.len());
         for (order, id, is_live) in siblings.all() {
             let path = String::from_utf8_lossy(order).into_owned();
@@ -116,7 +115,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn change_at_path(&self, project: RecordId, path: &str) -> Result<Option<Found>, TablesError> {
-        self.found(Kind::Change, project, path)
+        self.found(RowKind::Change, project, path)
     }
 
     /// The blocks of a change, in order: their texts concatenate to the canonical text.
@@ -124,7 +123,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn blocks(&self, change: RecordId) -> Result<Vec<Found>, TablesError> {
-        self.live(Kind::Block, change)
+        self.live(RowKind::Block, change)
     }
 
     /// The block that comes right after one of a change. Of the past that may take a read from SQLite, so lists bring theirs along.
@@ -132,7 +131,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn block_after(&self, block: &Stored) -> Result<Option<Arc<Stored>>, TablesError> {
-        let siblings = self.settle(self.siblings((Kind::Block, block.parent)))?;
+        let siblings = self.settle(self.siblings((RowKind::Block, block.parent)))?;
         siblings.next_live(&block.order).map_or(Ok(None), |next| self.settle(self.get(next)))
     }
 
@@ -141,7 +140,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn conflicts(&self, change: RecordId) -> Result<Vec<Found>, TablesError> {
-        self.live(Kind::Conflict, change)
+        self.live(RowKind::Conflict, change)
     }
 
     /// The tasks that `filter` describes.
@@ -152,51 +151,34 @@ impl TablesView {
         let wanted = Wanted::new(filter);
         let limit = filter.limit.unwrap_or(usize::MAX);
         let mut tasks = Vec::new();
+        if let Some((worker, now)) = &filter.ready {
+            let scope = self.queue_scope(filter.project, filter.change, filter.among.as_deref())?;
+            for id in self.queue(&scope.projects, |queue, _| queue.ready(&scope, worker, *now))? {
+                if tasks.len() >= limit {
+                    break;
+                }
+                if let Some(stored) = self.get(id)?
+                    && wanted.matches(&stored)
+                    && self.holds_searched(&wanted, id, &stored)?
+                {
+                    tasks.push(Listed { below: self.block_after(&stored)?, task: (id, stored) });
+                }
+            }
+            return Ok(tasks);
+        }
         for change in self.changes_of(filter)? {
             let blocks = self.blocks(change)?;
-            let places = match filter.ready_at {
-                Some(now) => self.ready(&blocks, now)?,
-                None => (0..blocks.len()).collect(),
-            };
-            for place in places {
-                if tasks.len() >= limit && filter.ready_at.is_none() {
+            for (place, (id, stored)) in blocks.iter().enumerate() {
+                if tasks.len() >= limit {
                     return Ok(tasks);
                 }
-                let (id, stored) = &blocks[place];
                 if wanted.matches(stored) && self.holds_searched(&wanted, *id, stored)? {
                     let below = blocks.get(place + 1).map(|(_, below)| Arc::clone(below));
                     tasks.push(Listed { task: (*id, Arc::clone(stored)), below });
                 }
             }
         }
-        if filter.ready_at.is_some() {
-            tasks.sort_by_key(|listed| urgency(&listed.task.1));
-            tasks.truncate(limit);
-        }
         Ok(tasks)
-    }
-
-    /// Where among the blocks of one change the tasks are that somebody can begin.
-    fn ready(&self, blocks: &[Found], now: ClusterTime) -> Result<Vec<usize>, TablesError> {
-        let leaves = leaves(blocks);
-        let mut ready = Vec::new();
-        for (place, ((_, stored), is_leaf)) in blocks.iter().zip(leaves).enumerate() {
-            let Some(task) = task_of(stored) else { continue };
-            let is_free = task.claim.value.as_ref().is_none_or(|claim| !claim.holds_at(now));
-            if !is_leaf || !is_free || task.status.value != Status::Todo {
-                continue;
-            }
-            let mut is_waiting = false;
-            for blocker in &task.blocked_by.value {
-                let blocker = self.settle(self.get(*blocker))?;
-                is_waiting |=
-                    blocker.is_some_and(|stored| task_of(&stored).is_some_and(|task| task.status.value.is_open()));
-            }
-            if !is_waiting {
-                ready.push(place);
-            }
-        }
-        Ok(ready)
     }
 
     /// The comments on a task, oldest first.
@@ -204,7 +186,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn comments(&self, task: RecordId) -> Result<Vec<Found>, TablesError> {
-        self.live(Kind::Comment, task)
+        self.live(RowKind::Comment, task)
     }
 
     /// All rollback points, by name.
@@ -212,7 +194,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn points(&self) -> Result<Vec<Found>, TablesError> {
-        self.live(Kind::Point, RecordId::ROOT)
+        self.live(RowKind::Point, RecordId::ROOT)
     }
 
     /// Everybody whose rights were ever spoken of, and all groups, by name.
@@ -220,7 +202,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn principals(&self) -> Result<Vec<Found>, TablesError> {
-        self.live(Kind::Principal, RecordId::ROOT)
+        self.live(RowKind::Principal, RecordId::ROOT)
     }
 
     /// What is known of somebody's rights, or of a group's; `None` = nothing was ever said of them.
@@ -228,7 +210,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn principal(&self, name: &str) -> Result<Option<(RecordId, Principal)>, TablesError> {
-        let found = self.found(Kind::Principal, RecordId::ROOT, name)?;
+        let found = self.found(RowKind::Principal, RecordId::ROOT, name)?;
         Ok(found.and_then(|(id, stored)| match &stored.record {
             Some(Record::Principal(principal)) => Some((id, principal.clone())),
             _ => None,
@@ -241,7 +223,7 @@ impl TablesView {
     /// The tables can't be read.
     pub fn has_unconfirmed_rights(&self) -> Result<bool, TablesError> {
         let Some((_, clients)) = self.principal(CLIENTS)? else { return Ok(false) };
-        let restores = self.live(Kind::Restore, RecordId::ROOT)?;
+        let restores = self.live(RowKind::Restore, RecordId::ROOT)?;
         Ok(restores.iter().any(|(restore, _)| restore.0.revision() >= clients.confirmed))
     }
 
@@ -250,7 +232,7 @@ impl TablesView {
     /// # Errors
     /// The tables can't be read.
     pub fn retention(&self) -> Result<Retention, TablesError> {
-        let found = self.live(Kind::Retention, RecordId::ROOT)?;
+        let found = self.live(RowKind::Retention, RecordId::ROOT)?;
         Ok(match found.first().and_then(|(_, stored)| stored.record.as_ref()) {
             Some(Record::Retention(retention)) => *retention,
             _ => Retention::default(),
@@ -325,13 +307,13 @@ impl TablesView {
         before: Option<EventId>,
         take: impl FnMut(Version) -> bool,
     ) -> Result<(), TablesError> {
-        self.settle(self.walk(change, &[Kind::Block, Kind::Conflict], before, take))
+        self.settle(self.walk(change, &[RowKind::Block, RowKind::Conflict], before, take))
     }
 
     fn walk(
         &self,
         record: RecordId,
-        kinds: &[Kind],
+        kinds: &[RowKind],
         before: Option<EventId>,
         take: impl FnMut(Version) -> bool,
     ) -> Result<(), TablesError> {
@@ -346,7 +328,7 @@ impl TablesView {
         if let Some(change) = filter.change {
             let stored = self.get(change)?;
             let is_asked = stored.is_some_and(|stored| {
-                stored.kind == Kind::Change
+                stored.kind == RowKind::Change
                     && stored.record.is_some()
                     && filter.project.is_none_or(|project| project == stored.parent)
                     && is_among(&stored.parent)
@@ -355,27 +337,27 @@ impl TablesView {
         }
         let projects = match filter.project {
             Some(project) => vec![project],
-            None => self.ids(Kind::Project, RecordId::ROOT)?,
+            None => self.ids(RowKind::Project, RecordId::ROOT)?,
         };
         let mut changes = Vec::new();
         for project in projects.into_iter().filter(is_among) {
-            changes.extend(self.ids(Kind::Change, project)?);
+            changes.extend(self.ids(RowKind::Change, project)?);
         }
         Ok(changes)
     }
 
     /// All records of that kind and parent, deleted ones included.
-    pub(crate) fn family(&self, kind: Kind, parent: RecordId) -> Result<Vec<RecordId>, TablesError> {
+    pub(crate) fn family(&self, kind: RowKind, parent: RecordId) -> Result<Vec<RecordId>, TablesError> {
         let siblings = self.settle(self.siblings((kind, parent)))?;
         Ok(siblings.all().map(|(_, id, _)| id).collect())
     }
 
-    fn ids(&self, kind: Kind, parent: RecordId) -> Result<Vec<RecordId>, TablesError> {
+    pub(super) fn ids(&self, kind: RowKind, parent: RecordId) -> Result<Vec<RecordId>, TablesError> {
         let siblings = self.settle(self.siblings((kind, parent)))?;
         Ok(siblings.live().map(|(_, id)| id).collect())
     }
 
-    fn live(&self, kind: Kind, parent: RecordId) -> Result<Vec<Found>, TablesError> {
+    fn live(&self, kind: RowKind, parent: RecordId) -> Result<Vec<Found>, TablesError> {
         if let Some(pinned) = self.settle(self.pinned_family((kind, parent)))? {
             return Ok(pinned.live().to_vec());
         }
@@ -389,54 +371,10 @@ impl TablesView {
         Ok(found)
     }
 
-    fn found(&self, kind: Kind, parent: RecordId, name: &str) -> Result<Option<Found>, TablesError> {
+    fn found(&self, kind: RowKind, parent: RecordId, name: &str) -> Result<Option<Found>, TablesError> {
         let Some(id) = self.find(kind, parent, name.as_bytes())? else { return Ok(None) };
         Ok(self.get(id)?.map(|stored| (id, stored)))
     }
-}
-
-fn task_of(stored: &Stored) -> Option<&TaskFields> {
-    match &stored.record {
-        Some(Record::Block(block)) => block.task.as_deref(),
-        _ => None,
-    }
-}
-
-/// For each block whether it is a task that no open task is nested below.
-fn leaves(blocks: &[Found]) -> Vec<bool> {
-    let indent = |stored: &Stored| match &stored.record {
-        Some(Record::Block(block)) => block.lead.len() - block.lead.trim_start().len(),
-        _ => 0,
-    };
-    let mut leaves = vec![false; blocks.len()];
-    // Depths of open tasks further down that no task in between stands above.
-    let mut open: Vec<usize> = Vec::new();
-    for (at, (_, stored)) in blocks.iter().enumerate().rev() {
-        let Some(task) = task_of(stored) else {
-            if matches!(&stored.record, Some(Record::Block(block)) if block.text.value.starts_with('#')) {
-                open.clear();
-            }
-            continue;
-        };
-        let depth = indent(stored);
-        let before = open.len();
-        open.retain(|below| *below <= depth);
-        leaves[at] = open.len() == before;
-        // A closed task with open ones below it is as open as they are for the task above it.
-        if task.status.value.is_open() || open.len() < before {
-            open.push(depth);
-        }
-    }
-    leaves
-}
-
-/// What is more urgent comes first; then what is due first, and what is never due last. Ties keep their order.
-fn urgency(stored: &Stored) -> (Reverse<Option<Priority>>, bool, Option<String>) {
-    let task = task_of(stored);
-    let due = task.and_then(|task| task.due.value.clone());
-    let priority = task.and_then(|task| task.priority.value);
-    // Without a word about it, a task is as urgent as usual.
-    (Reverse(Some(priority.unwrap_or(Priority::Medium))), due.is_none(), due)
 }
 
 /// A filter, prepared.

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 
 use rusqlite::{Connection, OptionalExtension, Params, Row as SqlRow};
 use zyflow_machine::id::{EventId, ORDINALS_MAX, RecordId, Revision};
-use zyflow_machine::record::Kind;
+use zyflow_machine::record::RowKind;
 
 use super::error::TablesError;
 use super::schema::{from_sql, to_sql};
@@ -121,7 +121,7 @@ pub(crate) fn record_versions(
 /// The numbers of all versions of all records of a kind and parent up to a revision, deleted ones included, in no order.
 pub(crate) fn family_versions(
     connection: &Connection,
-    kind: Kind,
+    kind: RowKind,
     parent: RecordId,
     at: Revision,
 ) -> Result<Vec<(EventId, RecordId)>, TablesError> {
@@ -145,7 +145,7 @@ fn versions(
 }
 
 /// The heads of all records of a kind and parent, deleted ones included.
-pub(crate) fn family(connection: &Connection, kind: Kind, parent: RecordId) -> Result<Vec<Head>, TablesError> {
+pub(crate) fn family(connection: &Connection, kind: RowKind, parent: RecordId) -> Result<Vec<Head>, TablesError> {
     let failed = || TablesError::sqlite("read siblings");
     let mut statement = connection.prepare_cached(FAMILY).map_err(failed())?;
     let raw = |row: &SqlRow<'_>| Ok((row.get(0)?, row.get(1)?, row.get(2)?, row.get(3)?));
@@ -161,7 +161,7 @@ pub(crate) fn family(connection: &Connection, kind: Kind, parent: RecordId) -> R
 /// The records of a kind and parent whose newest version is after a revision.
 pub(crate) fn changed(
     connection: &Connection,
-    kind: Kind,
+    kind: RowKind,
     parent: RecordId,
     after: Revision,
 ) -> Result<Vec<RecordId>, TablesError> {
@@ -176,7 +176,7 @@ pub(crate) fn changed(
 /// Of those that [`changed`] gives, the newest version at or before the revision; one that was made later has none.
 pub(crate) fn past(
     connection: &Connection,
-    kind: Kind,
+    kind: RowKind,
     parent: RecordId,
     at: Revision,
 ) -> Result<BTreeMap<RecordId, SealedVersion>, TablesError> {
@@ -194,7 +194,7 @@ pub(crate) fn past(
 /// Of the records that changed after a revision, which version was the newest at or before it; one that was made later has none.
 pub(crate) fn past_versions(
     connection: &Connection,
-    kind: Kind,
+    kind: RowKind,
     parent: RecordId,
     at: Revision,
 ) -> Result<BTreeMap<RecordId, EventId>, TablesError> {
@@ -222,7 +222,7 @@ pub(crate) fn version(connection: &Connection, version: EventId) -> Result<Optio
 /// The records whose newest version has that place, deleted ones included, oldest first.
 pub(crate) fn placed(
     connection: &Connection,
-    kind: Kind,
+    kind: RowKind,
     parent: RecordId,
     place: &[u8],
 ) -> Result<Vec<RecordId>, TablesError> {

@@ -7,9 +7,9 @@
 use std::ops::Range;
 use std::sync::{Arc, OnceLock};
 
-use zyflow_machine::event::{Provenance, RowChange};
+use zyflow_machine::event::{Fact, Provenance, RowChange};
 use zyflow_machine::id::{ClusterTime, EventId, RecordId, Revision};
-use zyflow_machine::record::{Kind, Record, Retention};
+use zyflow_machine::record::{Record, Retention, RowKind};
 use zyflow_machine::rows::{NewRow, Rows};
 use zyflow_machine::view::Stored;
 use zyflow_machine::{Digest, Level, format};
@@ -48,10 +48,10 @@ pub struct Outline {
     /// Which record.
     pub id: RecordId,
     /// Its kind.
-    pub kind: Kind,
+    pub kind: RowKind,
     /// What it belongs to.
     pub parent: RecordId,
-    /// The type of the event: one of `Fact::NAMES`.
+    /// The type of the event: one of `Fact::NAMES`, or empty for an attachment.
     pub name: &'static str,
     /// Whether it changes nothing but the runtime state of a task.
     pub is_runtime_only: bool,
@@ -190,7 +190,8 @@ impl Recorder {
 impl Rows for Recorder {
     fn push(&mut self, NewRow { change: row, encoded, summand, provenance }: NewRow<'_>) {
         let (start, record) = (self.bodies.len(), row.record.as_ref());
-        let lies = body::append(&mut self.bodies, row.kind, row.parent, &row.order, (encoded, &row.fact, provenance));
+        let lies =
+            body::append(&mut self.bodies, row.kind, row.parent, &row.order, (encoded, row.fact.as_ref(), provenance));
         let whole = self.bodies.len() - start;
         if self.level >= packed::SINCE {
             packed::pack(&mut self.bodies, start, &lies);
@@ -208,9 +209,9 @@ impl Rows for Recorder {
             id: row.id,
             kind: row.kind,
             parent: row.parent,
-            name: row.fact.name(),
-            is_runtime_only: row.fact.is_runtime_only(),
-            is_moved: moves(&row.fact),
+            name: row.fact.as_ref().map_or("", Fact::name),
+            is_runtime_only: row.fact.as_ref().is_none_or(Fact::is_runtime_only),
+            is_moved: row.fact.as_ref().is_some_and(moves),
             version: row.version,
             previous: row.previous,
             status: status_of(record),

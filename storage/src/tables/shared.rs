@@ -21,6 +21,7 @@ use super::forget::Forgetting;
 use super::group::{Group, OpenGroup, ShownSize, Size};
 use super::kept::KeptDigests;
 use super::overlay::{Base, Overlay};
+use super::queue::QueueCache;
 use super::recorded::Recorded;
 use super::state::{SavedState, StoredMembership};
 
@@ -57,6 +58,7 @@ pub(crate) struct Shared {
     pub(crate) wake: Notify,
     pub(crate) applied: watch::Sender<Revision>,
     pub(crate) edits: Edits,
+    pub(crate) queue: QueueCache,
     pub(crate) flushed: watch::Sender<Revision>,
     pub(crate) changes: broadcast::Sender<Arc<Recorded>>,
     fatal: watch::Sender<Option<Arc<TablesError>>>,
@@ -102,6 +104,7 @@ impl Shared {
             wake: Notify::new(),
             applied: watch::Sender::new(revision),
             edits: Edits::default(),
+            queue: QueueCache::new(revision),
             flushed: watch::Sender::new(revision),
             changes: broadcast::Sender::new(SUBSCRIBER_LAG_MAX),
             fatal: watch::Sender::new(None),

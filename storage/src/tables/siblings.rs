@@ -13,12 +13,12 @@ use std::sync::{Arc, OnceLock};
 
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::order_key::fold;
-use zyflow_machine::record::Kind;
+use zyflow_machine::record::RowKind;
 
 use super::hash::HashIds;
 
 /// Kind and parent: what siblings share.
-pub(crate) type Family = (Kind, RecordId);
+pub(crate) type Family = (RowKind, RecordId);
 
 /// Bytes of a place, about.
 pub(super) const PLACE_BYTES: usize = 150;
@@ -228,7 +228,7 @@ mod tests {
     }
 
     fn family(parent: u64) -> Family {
-        (Kind::Block, id(parent))
+        (RowKind::Block, id(parent))
     }
 
     #[test]

@@ -150,7 +150,7 @@ impl Installation {
         let stored = &row.stored;
         let (is_live, status) = (stored.record.is_some(), status_of(stored.record.as_ref()));
         let place = codec.place(stored.kind, stored.parent, &stored.order);
-        let is_moved = moves(&row.fact);
+        let is_moved = row.fact.as_ref().is_some_and(moves);
         let written = match given.previous {
             // What was replaced by the horizon isn't kept.
             Some(previous) if previous.revision() > self.horizon || self.is_known(id)? => {

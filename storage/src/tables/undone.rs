@@ -13,7 +13,7 @@ use std::sync::Arc;
 
 use rusqlite::Connection;
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::record::{Kind, Record, Restore};
+use zyflow_machine::record::{Record, Restore, RowKind};
 
 use super::Tables;
 use super::codec::Codec;
@@ -39,7 +39,7 @@ impl Undone {
     pub(crate) fn load(connection: &Connection, codec: &Codec) -> Result<Self, TablesError> {
         let failed = || TablesError::sqlite("look for restores");
         let mut statement = connection.prepare(RESTORES).map_err(failed())?;
-        let mut rows = statement.query([Kind::Restore.code()]).map_err(failed())?;
+        let mut rows = statement.query([RowKind::Restore.code()]).map_err(failed())?;
         let mut found = Vec::new();
         while let Some(row) = rows.next().map_err(failed())? {
             let sealed = SealedVersion::from_raw(raw_version(row).map_err(failed())?)?;

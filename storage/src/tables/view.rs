@@ -7,8 +7,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::record::Kind;
+use zyflow_machine::id::{ClusterTime, RecordId, Revision};
+use zyflow_machine::record::RowKind;
 use zyflow_machine::view::{Changed, Stored, Summed, View, is_gone};
 
 use super::cache::Cached;
@@ -36,6 +36,8 @@ pub struct TablesView {
     shared: Arc<Shared>,
     at: Revision,
     lane: Lane,
+    /// What SQL compares leases with.
+    pub(super) now: ClusterTime,
 }
 
 impl std::fmt::Debug for TablesView {
@@ -48,7 +50,7 @@ impl TablesView {
     /// The newest state.
     pub(crate) fn newest(shared: &Arc<Shared>, lane: Lane) -> Result<Self, TablesError> {
         let at = shared.overlay()?.applied();
-        Ok(Self { shared: Arc::clone(shared), at, lane })
+        Ok(Self { shared: Arc::clone(shared), at, lane, now: ClusterTime::default() })
     }
 
     /// The state at `at`.
@@ -62,13 +64,19 @@ impl TablesView {
         }
         refuse_compacted(at, horizon)?;
         base.undone.refuse(at)?;
-        Ok(Self { shared: Arc::clone(shared), at, lane: Lane::Query })
+        Ok(Self { shared: Arc::clone(shared), at, lane: Lane::Query, now: ClusterTime::default() })
     }
 
     /// The revision that it shows.
     #[must_use]
     pub fn revision(&self) -> Revision {
         self.at
+    }
+
+    /// Sets the time at which the SQL table `queue` is evaluated.
+    #[must_use]
+    pub fn with_clock(self, now: ClusterTime) -> Self {
+        Self { now, ..self }
     }
 
     pub(crate) fn shared(&self) -> &Shared {
@@ -139,7 +147,7 @@ impl TablesView {
 
     /// Whether it is worth keeping decoded: apply reads a block to replace it.
     fn asks_again(&self, stored: &Stored) -> bool {
-        self.lane == Lane::Query || stored.kind != Kind::Block
+        self.lane == Lane::Query || stored.kind != RowKind::Block
     }
 
     /// The places of a family at the view's revision.
@@ -177,7 +185,7 @@ impl TablesView {
     }
 
     /// Puts what SQLite knows of a record to its place at the view's revision.
-    fn place(&self, kind: Kind, head: &Head, siblings: &mut Siblings) -> Result<(), TablesError> {
+    fn place(&self, kind: RowKind, head: &Head, siblings: &mut Siblings) -> Result<(), TablesError> {
         let is_now = head.version.revision() <= self.at;
         if is_now && Codec::keeps_order(kind) {
             siblings.set(head.id, &head.place, head.is_live);
@@ -220,7 +228,7 @@ impl TablesView {
     }
 
     /// The live record of that place, where the order of a kind never changes, without reading its siblings.
-    fn find_placed(&self, kind: Kind, parent: RecordId, order: &[u8]) -> Result<Option<RecordId>, TablesError> {
+    fn find_placed(&self, kind: RowKind, parent: RecordId, order: &[u8]) -> Result<Option<RecordId>, TablesError> {
         let looked = self.shared.overlay()?.look_family((kind, parent), self.at);
         let (base, rows, horizon) = match looked {
             LookedFamily::Kept(siblings) => return Ok(siblings.find(order)),
@@ -281,16 +289,17 @@ impl TablesView {
 
 /// May the order of a record of that kind change while it lives? Whoever makes the first fact that renames a project or a
 /// point answers yes here, and writes the order in `flush.rs`.
-fn may_move(kind: Kind) -> bool {
+fn may_move(kind: RowKind) -> bool {
     match kind {
-        Kind::Block | Kind::Change => true,
-        Kind::Project
-        | Kind::Conflict
-        | Kind::Comment
-        | Kind::Point
-        | Kind::Retention
-        | Kind::Restore
-        | Kind::Principal => false,
+        RowKind::Block | RowKind::Change => true,
+        RowKind::Project
+        | RowKind::Conflict
+        | RowKind::Comment
+        | RowKind::Point
+        | RowKind::Retention
+        | RowKind::Restore
+        | RowKind::Attachment
+        | RowKind::Principal => false,
     }
 }
 
@@ -316,11 +325,11 @@ impl View for TablesView {
         self.settle(self.version_at(id, revision.min(self.at)))
     }
 
-    fn changed(&self, kind: Kind, parent: RecordId, revision: Revision) -> Result<Vec<Changed>, TablesError> {
+    fn changed(&self, kind: RowKind, parent: RecordId, revision: Revision) -> Result<Vec<Changed>, TablesError> {
         self.settle(self.changed_since((kind, parent), revision))
     }
 
-    fn find(&self, kind: Kind, parent: RecordId, order: &[u8]) -> Result<Option<RecordId>, TablesError> {
+    fn find(&self, kind: RowKind, parent: RecordId, order: &[u8]) -> Result<Option<RecordId>, TablesError> {
         self.settle(if may_move(kind) {
             self.siblings((kind, parent)).map(|siblings| siblings.find(order))
         } else {
@@ -330,23 +339,23 @@ impl View for TablesView {
 
     fn next(
         &self,
-        kind: Kind,
+        kind: RowKind,
         parent: RecordId,
         after: Option<&[u8]>,
     ) -> Result<Option<(Vec<u8>, RecordId)>, TablesError> {
         self.settle(self.siblings((kind, parent)).map(|siblings| siblings.next(after)))
     }
 
-    fn children(&self, kind: Kind, parent: RecordId) -> Result<Vec<(Vec<u8>, RecordId)>, TablesError> {
+    fn children(&self, kind: RowKind, parent: RecordId) -> Result<Vec<(Vec<u8>, RecordId)>, TablesError> {
         let siblings = self.settle(self.siblings((kind, parent)))?;
         Ok(siblings.live().map(|(order, id)| (order.to_vec(), id)).collect())
     }
 
-    fn count(&self, kind: Kind, parent: RecordId) -> Result<usize, TablesError> {
+    fn count(&self, kind: RowKind, parent: RecordId) -> Result<usize, TablesError> {
         self.settle(self.siblings((kind, parent)).map(|siblings| siblings.live_count()))
     }
 
-    fn alike(&self, kind: Kind, parent: RecordId, folded: &str) -> Result<Vec<(Vec<u8>, RecordId)>, TablesError> {
+    fn alike(&self, kind: RowKind, parent: RecordId, folded: &str) -> Result<Vec<(Vec<u8>, RecordId)>, TablesError> {
         self.settle(self.siblings((kind, parent)).map(|siblings| siblings.alike(folded)))
     }
 }

@@ -313,6 +313,7 @@ impl Writer {
         }
         database::make_current(&self.shared.config.dir, database.generation)?;
         let base = Base::new(&self.shared.config, &database.path).above(database.undone.clone());
+        self.shared.queue.invalidate(revision);
         self.shared.overlay_mut()?.replace(base, revision, database.retention);
         self.shared.level.store(replacement.machine.level().0, Ordering::Relaxed);
         self.shared.forgotten.store(replacement.machine.forgotten().0, Ordering::Relaxed);

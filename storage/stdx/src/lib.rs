@@ -3,6 +3,7 @@
 pub mod atomic_file;
 mod backoff;
 mod error;
+pub mod naming;
 pub mod time;
 
 pub use backoff::Backoff;

@@ -61,7 +61,10 @@ impl Node {
 
     fn create(&mut self, body: Body) -> Vec<RecordId> {
         let mut uncounted = Duration::ZERO;
-        match self.apply(vec![Command { request: None, author: Author::default(), body }], &mut uncounted).pop() {
+        match self
+            .apply(vec![Command { request: None, author: Author::default(), body, extension: None }], &mut uncounted)
+            .pop()
+        {
             Some(Outcome::Accepted { created, .. }) => created,
             refused => panic!("the example's own state is refused: {refused:?}"),
         }
@@ -83,7 +86,7 @@ fn prepare() -> (Node, Vec<RecordId>, Vec<RecordId>) {
 fn set_note(task: RecordId, request: Option<RequestId>, at: u64) -> Command {
     let note = format!("{at:0>NOTE_BYTES$}");
     let body = Body::SetTask { task, expected: None, fields: vec![TaskField::Note(note)], mark: None };
-    Command { request, author: Author::default(), body }
+    Command { request, author: Author::default(), body, extension: None }
 }
 
 fn index(at: u64) -> usize {

@@ -17,6 +17,7 @@ mod limits;
 mod log_cost;
 mod overhead;
 mod propose_cost;
+mod queue;
 mod races;
 mod rights;
 mod rollback_cost;
@@ -55,6 +56,7 @@ fn main() -> anyhow::Result<()> {
         "log_cost" => log_cost::run(args)?,
         "overhead" => overhead::run(args)?,
         "propose_cost" => propose_cost::run(args),
+        "queue" => queue::run(args)?,
         "races" => races::run(args)?,
         "rights" => rights::run(args)?,
         "rollback_cost" => rollback_cost::run(args)?,

@@ -102,7 +102,7 @@ impl Bench {
     fn run(&mut self, bodies: Vec<Body>) -> anyhow::Result<Vec<Vec<RecordId>>> {
         self.index += 1;
         let position = Position { term: 1, leader: 1, index: self.index };
-        let command = |body| Command { request: None, author: Author::default(), body };
+        let command = |body| Command { request: None, author: Author::default(), body, extension: None };
         let commands = bodies.into_iter().map(command).collect();
         let payload = EntryPayload::Batch(Batch { stamped: ClusterTime(self.index), commands });
         let outcomes = self.tables.apply(Entry { position, payload })?;

@@ -234,7 +234,7 @@ impl Bench {
 }
 
 fn command(request: Option<RequestId>, body: Body) -> Command {
-    Command { request, author: Author { name: "bench".to_owned(), clock_ms: 0 }, body }
+    Command { request, author: Author { name: "bench".to_owned(), clock_ms: 0 }, body, extension: None }
 }
 
 /// Marsaglia 2003, xorshift: the same tasks in every run.

@@ -8,6 +8,9 @@ use zyflow_machine::record::{Priority, Status};
 
 use super::{ImportError, NAME_LABEL, Task, check, note, one_line, unknown_words};
 
+/// Types of issues that beads never lists as ready.
+const WORKFLOW_TYPES: [&str; 6] = ["gate", "molecule", "merge-request", "agent", "role", "rig"];
+
 /// An issue, as far as ZyFlow has a place for it. Later versions may have more.
 #[derive(Debug, Deserialize)]
 struct Issue {
@@ -27,6 +30,9 @@ struct Issue {
     dependencies: Option<Vec<Dependency>>,
     comments: Option<Vec<Comment>>,
     ephemeral: Option<bool>,
+    defer_until: Option<String>,
+    pinned: Option<bool>,
+    is_template: Option<bool>,
 }
 
 #[derive(Debug, Deserialize, Serialize)]
@@ -86,6 +92,13 @@ pub(super) fn read(path: &Path, text: &str) -> Result<(Vec<Task>, Vec<String>), 
 /// The task that an issue is. A status that is unknown here is counted in `statuses`.
 fn task(issue: Issue, statuses: &mut BTreeMap<String, usize>) -> Task {
     let mut labels: BTreeSet<String> = issue.labels.unwrap_or_default().into_iter().collect();
+    let is_work = issue.pinned != Some(true)
+        && issue.is_template != Some(true)
+        && issue.status.as_deref() != Some("pinned")
+        && issue.kind.as_deref().is_none_or(|kind| !WORKFLOW_TYPES.contains(&kind));
+    labels.extend((!is_work || issue.status.as_deref() == Some("deferred")).then(|| "deferred".to_owned()));
+    labels
+        .extend(issue.defer_until.filter(|time| is_work && !time.is_empty()).map(|time| format!("defer-until:{time}")));
     labels.extend(issue.kind.filter(|kind| kind != "task"));
     let status = match issue.status.as_deref().unwrap_or("open") {
         "" | "open" => Status::Todo,
@@ -102,7 +115,9 @@ fn task(issue: Issue, statuses: &mut BTreeMap<String, usize>) -> Task {
     for dependency in issue.dependencies.unwrap_or_default() {
         let is_mine = dependency.issue_id.as_ref().is_none_or(|id| *id == issue.id);
         match dependency.kind.as_deref().unwrap_or("blocks") {
-            "blocks" if is_mine => drop(blocked_by.insert(dependency.depends_on_id)),
+            "blocks" | "conditional-blocks" | "waits-for" if is_mine => {
+                blocked_by.insert(dependency.depends_on_id);
+            }
             "parent-child" if is_mine => parent = Some(dependency.depends_on_id),
             _ => {}
         }

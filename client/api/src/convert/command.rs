@@ -38,6 +38,7 @@ impl From<Call> for v1::ProposeRequest {
             expected: expected.into_iter().map(Into::into).collect(),
             body: Some(body.into()),
             last: call.is_last,
+            extension: call.command.extension.map(|extension| Box::new((*extension).into())),
         }
     }
 }
@@ -52,6 +53,7 @@ impl TryFrom<v1::ProposeRequest> for Call {
             request: request.request_id.map(TryInto::try_into).transpose()?,
             author: request.author.unwrap_or_default().into(),
             body: if expected.is_empty() { body } else { Body::Expecting { expected, body: Box::new(body) } },
+            extension: request.extension.map(|extension| (*extension).try_into().map(Box::new)).transpose()?,
         };
         let deadline = (request.deadline_ms > 0).then(|| Duration::from_millis(request.deadline_ms));
         Ok(Self { call: request.call, deadline, command, is_last: request.last })

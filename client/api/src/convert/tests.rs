@@ -246,7 +246,7 @@ fn call() -> impl Strategy<Value = Call> {
     (any::<u64>(), deadline, option::of(request()), author(), expected, body()).prop_map(
         |(call, deadline, request, author, expected, body)| {
             let body = if expected.is_empty() { body } else { Body::Expecting { expected, body: Box::new(body) } };
-            Call { call, deadline, command: Command { request, author, body }, is_last: call % 2 == 0 }
+            Call { call, deadline, command: Command { request, author, body, extension: None }, is_last: call % 2 == 0 }
         },
     )
 }
@@ -461,7 +461,7 @@ fn every_kind_of_record_has_its_number() {
 
 #[test]
 fn a_deadline_under_a_millisecond_is_not_none() {
-    let command = Command { request: None, author: Author::default(), body: Body::OpenSession };
+    let command = Command { request: None, author: Author::default(), body: Body::OpenSession, extension: None };
     let call = Call { call: 1, deadline: Some(Duration::from_micros(10)), command, is_last: false };
     assert_eq!(v1::ProposeRequest::from(call).deadline_ms, 1);
 }
@@ -504,7 +504,7 @@ fn what_a_node_checked_a_command_with_stays_with_the_node() {
     let call = |body| Call {
         call: 1,
         deadline: None,
-        command: Command { request: None, author: Author::default(), body },
+        command: Command { request: None, author: Author::default(), body, extension: None },
         is_last: false,
     };
     assert_eq!(v1::ProposeRequest::from(call(checked)), v1::ProposeRequest::from(call(expecting)));

@@ -93,7 +93,7 @@ fn check_synced(file: &File, source: &Source, project: &Project) -> Result<(), F
 fn try_text(path: &str, text: &str, project: &Project) -> Result<(), Failure> {
     let (mut machine, mut view) = (Machine::new(), MapView::new());
     let mut apply = |body: Body| -> Result<Vec<RecordId>, Failure> {
-        let command = Command { request: None, author: Author::default(), body };
+        let command = Command { request: None, author: Author::default(), body, extension: None };
         let batch = Batch { stamped: ClusterTime::default(), commands: vec![command] };
         let Ok(mut effects) = machine.apply(&view, Revision(machine.revision().0 + 1), &batch);
         view.commit_effects(&effects);

@@ -7,6 +7,7 @@ use zyflow_machine::record::Block;
 use zyflow_ops::event::{detail, field};
 use zyflow_ops::history::fields::{self, FieldChange};
 use zyflow_ops::history::{TaskVersion, Version, describe_origin};
+use zyflow_ops::project::{QueueRules, Rules};
 use zyflow_ops::queue::Claim;
 
 use crate::render::{cell, wording};
@@ -84,7 +85,7 @@ pub(crate) fn fact(fact: &Fact) -> String {
         Fact::Claimed { claim, fields, .. } => {
             fields.iter().map(field).chain([("claim".to_owned(), self::claim(&claim.into()).into())]).collect()
         }
-        Fact::PolicySet(policy) => super::policy(&policy.into()),
+        Fact::PolicySet(policy) => super::policy(&Rules { policy: policy.into(), queue: QueueRules::default() }),
         Fact::ConflictSettled(_) | Fact::ConflictRestored { .. } => {
             let mut parts = detail(fact);
             super::spell_as_option(&mut parts["strategy"]);

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use clap::{Args, Subcommand, ValueEnum};
-use zyflow_ops::queue::Lease;
+use zyflow_ops::ClaimId;
+use zyflow_ops::queue::{Lease, Whole};
 use zyflow_ops::resolve::{Scope, TaskRef};
 use zyflow_ops::task::{Priority, Status};
 use zyflow_stdx::time::millis;
@@ -15,7 +16,7 @@ use crate::options::ExpectArgs;
 pub enum TaskCommand {
     /// List tasks.
     List(ListArgs),
-    /// Show a task.
+    /// Show a task with its section, description, criteria, dependencies and documents.
     Show(TaskRef),
     /// Add a task to a change.
     Add(AddArgs),
@@ -27,16 +28,35 @@ pub enum TaskCommand {
     Remove(RemoveArgs),
     /// Show what was changed in a task, when and by whom, oldest first.
     History(HistoryArgs),
-    /// Show the most urgent task that can be started: status todo, not claimed, and not waiting for another task.
+    /// Show the best task that is ready, or say why there is none.
     Next(NextArgs),
+    /// Explain why a task is ready or not.
+    Why(WhyArgs),
     /// Claim a task for some time, so that nobody else works on it; claim it again to keep it longer.
     Claim(ClaimArgs),
-    /// Release a task that you have claimed. It keeps its status and assignee: `zyflow task next` offers it again once it is set to todo.
+    /// Release a task that you have claimed. It keeps its status and assignee. If it came from `next`, it is offered again.
     Release(ReleaseArgs),
     /// Comment on a task, or show its comments.
     Comment(CommentArgs),
     /// Search tasks for a text.
     Search(SearchArgs),
+}
+
+impl TaskCommand {
+    /// Whether the result depends on the project of the current folder.
+    #[must_use]
+    pub fn prefers_project(&self) -> bool {
+        matches!(self, Self::Next(NextArgs { scope: Scope { project: None, change: None }, .. }))
+    }
+}
+
+#[derive(Debug, Args)]
+pub struct WhyArgs {
+    #[command(flatten)]
+    pub(super) which: TaskRef,
+    /// For whom [default: --author, or the name in your certificate].
+    #[arg(long = "as", value_name = "NAME")]
+    pub(super) holder: Option<String>,
 }
 
 #[derive(Debug, Args)]
@@ -66,6 +86,9 @@ pub struct FilterArgs {
     /// Only tasks assigned to this person or agent.
     #[arg(long, value_name = "NAME")]
     pub(super) assignee: Option<String>,
+    /// Only tasks that are ready for you, the most urgent first.
+    #[arg(long)]
+    pub(super) ready: bool,
     /// Show at most this many tasks; 0 means as many as the node sends.
     #[arg(long, default_value_t = 0)]
     pub(super) limit: u32,
@@ -90,6 +113,9 @@ pub struct SetArgs {
     pub(super) project: Option<String>,
     #[command(flatten)]
     pub(super) fields: FieldArgs,
+    /// Do nothing and exit with 4 if this claim was lost.
+    #[arg(long, value_name = "ID")]
+    pub(super) claim_id: Option<ClaimId>,
     #[command(flatten)]
     pub(super) expect: ExpectArgs,
 }
@@ -172,6 +198,9 @@ pub struct ClaimArgs {
     pub(super) which: TaskRef,
     #[command(flatten)]
     pub(super) lease: LeaseArgs,
+    /// Only renew this claim; exit with 4 if it was lost.
+    #[arg(long, value_name = "ID")]
+    pub(super) claim_id: Option<ClaimId>,
     #[command(flatten)]
     pub(super) expect: ExpectArgs,
 }
@@ -186,6 +215,12 @@ pub struct ReleaseArgs {
     /// Release the task whoever has claimed it.
     #[arg(long)]
     pub(super) force: bool,
+    /// Release all tasks of its section or file.
+    #[arg(long, value_enum)]
+    pub(super) whole: Option<Whole>,
+    /// Only release this claim; exit with 4 if it was lost.
+    #[arg(long, value_name = "ID")]
+    pub(super) claim_id: Option<ClaimId>,
     #[command(flatten)]
     pub(super) expect: ExpectArgs,
 }
@@ -197,6 +232,9 @@ pub struct NextArgs {
     /// Also claim it; if somebody else was quicker, claim the next one.
     #[arg(long)]
     pub(super) claim: bool,
+    /// If nothing is ready, wait for a task: without limit, or for this long.
+    #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "3650d", value_parser = crate::options::duration)]
+    pub(crate) wait: Option<Duration>,
     #[command(flatten)]
     pub(super) lease: LeaseArgs,
 }
@@ -222,11 +260,20 @@ pub struct LeaseArgs {
     /// Only claim the task: don't assign it or set its status to in-progress.
     #[arg(long)]
     pub(super) only: bool,
+    /// Keep other workers out of the task's section or file. `task next --claim` then gives you its tasks.
+    #[arg(long, value_enum)]
+    pub(super) whole: Option<Whole>,
 }
 
 impl From<LeaseArgs> for Lease {
     fn from(args: LeaseArgs) -> Self {
-        Self { duration_ms: millis(args.lease), holder: args.holder, only: args.only }
+        Self {
+            duration_ms: millis(args.lease),
+            holder: args.holder,
+            only: args.only,
+            whole: args.whole,
+            claim_id: None,
+        }
     }
 }
 

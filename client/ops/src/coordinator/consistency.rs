@@ -18,10 +18,11 @@ use serde::Serialize;
 use zyflow_checkout::fields::{current_of, said, written};
 use zyflow_machine::command::TaskField;
 use zyflow_machine::id::{RecordId, Revision};
+use zyflow_machine::limits::BLOCKED_BY_PER_TASK_MAX;
 use zyflow_machine::record::{Status, TaskFields};
-use zyflow_spec::{Block, Problem, TaskFacts, unread};
+use zyflow_spec::{Block, Flaw, IdIndex, Problem, TaskFacts, unread};
 
-use super::{Change, Part, id_key, said_status};
+use super::{Change, Part, said_status};
 
 /// What kind of disagreement.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -74,16 +75,31 @@ pub struct Inconsistency {
     pub fix: Fix,
 }
 
+impl From<crate::queue::Problem> for Inconsistency {
+    fn from(problem: crate::queue::Problem) -> Self {
+        Self {
+            kind: if problem.unknown.is_some() { Kind::MissingResource } else { Kind::DependencyBroken },
+            task: problem.name,
+            id: RecordId::from_u64(problem.task).to_string(),
+            field: "blocked-by".to_owned(),
+            expected: problem.unknown,
+            actual: None,
+            action: format!("{}: correct the text", problem.message),
+            fix: Fix::None,
+        }
+    }
+}
+
 /// Compares a change's text with its runtime state. `is_gone` tells whether a task of another change is deleted or given up.
 #[must_use]
 pub fn report(change: &Change, is_gone: &dyn Fn(RecordId) -> bool) -> Vec<Inconsistency> {
-    let numbers = change.numbers();
+    let ids = change.ids();
     let tasks: BTreeMap<RecordId, &TaskFields> = change.tasks().map(|(part, _, task)| (part.row.id, task)).collect();
     let mut found = Vec::new();
     for (part, facts, task) in change.tasks() {
         found.extend(status(change, part, facts, task));
         found.extend(said(facts).iter().filter_map(|field| value(part, field, task)));
-        found.extend(blockers(part, facts, task, &numbers));
+        found.extend(blockers(part, facts, task, &ids));
         found.extend(task.blocked_by.value.iter().filter_map(|blocker| broken(part, *blocker, &tasks, is_gone)));
     }
     let blocks: Vec<Block> = change.blocks.iter().map(|part| part.block.clone()).collect();
@@ -187,19 +203,10 @@ fn value(part: &Part, field: &TaskField, task: &TaskFields) -> Option<Inconsiste
     (!task.has(field)).then(|| mismatch(part, field, task, false))
 }
 
-fn blockers(
-    part: &Part,
-    facts: &TaskFacts,
-    task: &TaskFields,
-    numbers: &BTreeMap<String, RecordId>,
-) -> Vec<Inconsistency> {
+fn blockers(part: &Part, facts: &TaskFacts, task: &TaskFields, ids: &IdIndex<RecordId>) -> Vec<Inconsistency> {
     let mut found = Vec::new();
-    let mut named = BTreeSet::new();
-    for number in &facts.blocked_by {
-        if let Some(id) = numbers.get(&id_key(number)) {
-            named.insert(*id);
-            continue;
-        }
+    let named: BTreeSet<_> = ids.blockers(&facts.blocked_by, part.row.id, BLOCKED_BY_PER_TASK_MAX);
+    for number in facts.blocked_by.iter().filter(|number| ids.resolve(number).1 == Some(Flaw::Unknown)) {
         let mut item = item(part, Kind::MissingResource, "blocked-by");
         item.expected = Some(number.clone());
         item.action = format!("no task of the file has the number {number}: correct the text");

@@ -10,11 +10,12 @@ use zyflow_checkout::block_op;
 use zyflow_checkout::fields::{said, state_of, written};
 use zyflow_machine::command::{BlockOp, BlockRef, TaskField};
 use zyflow_machine::id::RecordId;
+use zyflow_machine::limits::BLOCKED_BY_PER_TASK_MAX;
 use zyflow_machine::record::{Status, TaskFields};
 use zyflow_spec::{Block, Expression, Target, TaskFacts, express, move_task};
 
 use super::consistency::{Fix, Inconsistency, Kind, is_hidden, report};
-use super::{Change, Part, id_key, said_status};
+use super::{Change, Part, said_status};
 
 /// Which side follows which.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
@@ -65,7 +66,7 @@ pub fn plan(change: &Change, direction: Direction) -> Plan {
         .filter(|item| item.kind == Kind::ValueMismatch && item.fix != Fix::SpecToRuntime)
         .map(|item| (item.id, item.field))
         .collect();
-    let numbers = change.numbers();
+    let ids = change.ids();
     for (part, facts, task) in change.tasks() {
         let is_later = |field: &str| later.contains(&(part.row.id.to_string(), field.to_owned()));
         let follows_text = |field: &str| match direction {
@@ -75,8 +76,7 @@ pub fn plan(change: &Change, direction: Direction) -> Plan {
         };
         to_runtime(change, part, facts, task, &follows_text, &mut plan);
         if follows_text("blocked-by") && !facts.blocked_by.is_empty() {
-            let on = facts.blocked_by.iter().filter_map(|number| numbers.get(&id_key(number)).copied());
-            set_blockers(part, task, on.filter(|id| *id != part.row.id).collect(), &mut plan);
+            set_blockers(part, task, ids.blockers(&facts.blocked_by, part.row.id, BLOCKED_BY_PER_TASK_MAX), &mut plan);
         }
         let follows_runtime = direction != Direction::SpecToRuntime && !follows_text("status");
         if follows_runtime && said_status(facts) != Some(task.status.value) {

@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use zyflow_machine::command::{BlockOp, Body, TaskField};
 use zyflow_machine::id::{RecordId, Revision};
+use zyflow_machine::record;
 use zyflow_spec::{Expression, Target};
 
 use super::{Priority, Status, block_ops, check_title};
@@ -11,7 +12,7 @@ use crate::caller::{expecting, group};
 use crate::coordinator::{Change, sync};
 use crate::queue::Lease;
 use crate::resolve::Locator;
-use crate::{Caller, Code, Commit, Failure, Id, Result};
+use crate::{Caller, ClaimId, Code, Commit, Failure, Id, Result};
 
 /// Changes to a task. Omitted fields keep their values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize, ToSchema)]
@@ -41,6 +42,8 @@ pub struct TaskPatch {
     pub position: Option<Position>,
     /// Adds a comment.
     pub comment: Option<String>,
+    /// Refuses the update if this claim was lost.
+    pub claim_id: Option<ClaimId>,
 }
 
 /// A position in a file.
@@ -112,6 +115,9 @@ pub struct Updated {
     pub change: String,
     /// The revision of the update.
     pub revision: u64,
+    /// Set if the update finished another worker's task.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub warning: Option<String>,
 }
 
 /// Updates all of the tasks or none.
@@ -138,7 +144,7 @@ pub async fn update(caller: &Caller, update: Update) -> Result<Commit<Vec<Update
         bodies.extend(update.claim.as_ref().map(|lease| lease.command(caller, &file.text, task)).transpose()?);
         let (ops, mark) = edit_line(&file.text, task, patch, target)?;
         bodies.extend((!ops.is_empty()).then(|| file.edit(ops)));
-        bodies.extend((!fields.is_empty()).then(|| Body::SetTask {
+        bodies.extend((!fields.is_empty() || patch.claim_id.is_some()).then(|| Body::SetTask {
             task,
             expected: None,
             fields: fields.clone(),
@@ -148,7 +154,14 @@ pub async fn update(caller: &Caller, update: Update) -> Result<Commit<Vec<Update
         bodies.extend(update.releases.then(|| Body::Release { task, holder: Some(caller.name.clone()) }));
         ids.push(task);
         let (title, change) = (file.text.title_of(task), file.change.path.clone());
-        updated.push(Updated { id: Id(task), task: name.clone(), title, change, revision: 0 });
+        let claim =
+            file.text.tasks().find(|(part, ..)| part.row.id == task).and_then(|(.., task)| task.claim.value.as_ref());
+        let finishes = patch.status.is_some_and(|status| !record::Status::from(status).is_open());
+        let warning = match claim.filter(|_| finishes && patch.claim_id.is_none()) {
+            Some(claim) => crate::queue::finish_warning(caller, task, claim).await?,
+            None => None,
+        };
+        updated.push(Updated { id: Id(task), task: name.clone(), title, change, revision: 0, warning });
     }
     if bodies.is_empty() {
         // An empty update still needs the permission to write.
@@ -156,7 +169,8 @@ pub async fn update(caller: &Caller, update: Update) -> Result<Commit<Vec<Update
     }
 
     let subject = format!("task {}", update.tasks.join(", "));
-    let commit = caller.commit(expecting(update.expect, &ids, group(bodies)), &subject).await?;
+    let body = expecting(update.expect, &ids, group(bodies));
+    let commit = caller.commit_with(body, caller.extension(patch.claim_id), &subject).await?;
     let revision = commit.revision.0;
     Ok(commit.with(updated.into_iter().map(|task| Updated { revision, ..task }).collect()))
 }
@@ -188,6 +202,13 @@ fn edit_line(
 fn retitle(text: &Change, task: RecordId, title: &str) -> Result<BlockOp> {
     let op = text.blocks.iter().find(|part| part.row.id == task).and_then(|part| {
         let (block, old) = (&part.row.record, part.block.plain_title());
+        if block.lead.starts_with("---") {
+            let content = zyflow_spec::reworded(&part.block, title)?
+                .pop()
+                .filter(|new| new.content.lead.starts_with("---"))?
+                .content;
+            return Some(BlockOp::SetText { block: task, kind: block.kind, lead: content.lead, text: content.text });
+        }
         let is_plain = block.lead.ends_with('[') && !block.lead.contains('|') && !old.is_empty();
         let (before, after) = block.text.value.rsplit_once(&*old).filter(|_| is_plain)?;
         let text = format!("{before}{title}{after}");

@@ -6,7 +6,7 @@ use zyflow_api::naming::meant;
 use zyflow_api::v1::query_request::find::Which;
 use zyflow_api::v1::{self, ErrorCode, found_changes, query_request};
 use zyflow_machine::id::RecordId;
-use zyflow_machine::record::{Kind, Record};
+use zyflow_machine::record::{Record, RowKind};
 
 use super::{Reader, project};
 use crate::api_error::tables_error;
@@ -32,7 +32,7 @@ impl Reader<'_> {
         places.truncate(NAMED_MAX);
         let mut found = v1::FoundChanges::default();
         if let [only] = places.as_slice() {
-            found.project = project(&self.live(only.project, Kind::Project, "project")?);
+            found.project = project(&self.live(only.project, RowKind::Project, "project")?);
             found.document = query.document.then(|| self.document(only.id)).transpose()?;
         }
         let place = |place: Place| found_changes::Place {
@@ -60,7 +60,7 @@ impl Reader<'_> {
     }
 
     fn place_of(&self, task: RecordId) -> Result<Place, ApiError> {
-        let change = self.live(task, Kind::Block, "task")?.1.parent;
+        let change = self.live(task, RowKind::Block, "task")?.1.parent;
         let names = self.names(change)?.ok_or_else(|| super::not_found("task", &task.to_string()))?;
         Ok(Place { id: change, path: names.change_path, project: names.project, project_name: names.project_name })
     }

@@ -89,7 +89,7 @@ impl Reads {
     }
 
     /// Reads on a thread that may wait, as soon as there is a place.
-    async fn waiting<T: Send + 'static>(
+    pub(super) async fn waiting<T: Send + 'static>(
         &self,
         read: impl FnOnce() -> Result<T, ApiError> + Send + 'static,
     ) -> Result<T, ApiError> {

@@ -81,7 +81,7 @@ mod tests {
     fn apply(tables: &Tables, index: u64, commands: Vec<(&str, Body)>) -> Vec<Outcome> {
         let command = |(name, body): (&str, Body)| {
             let author = Author { name: name.to_owned(), ..Author::default() };
-            Command { request: None, author, body }
+            Command { request: None, author, body, extension: None }
         };
         let commands = commands.into_iter().map(command).collect();
         let batch = Batch { stamped: ClusterTime(1_000 * index), commands };

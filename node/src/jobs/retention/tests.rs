@@ -32,7 +32,7 @@ impl Fed {
 
     fn run(&mut self, body: Body) -> Outcome {
         self.index += 1;
-        let command = Command { request: None, author: Author::default(), body };
+        let command = Command { request: None, author: Author::default(), body, extension: None };
         let batch = Batch { stamped: at(self.index), commands: vec![command] };
         let position = Position { term: 1, leader: 0, index: self.index };
         let entry = Entry { position, payload: EntryPayload::Batch(batch) };

@@ -67,7 +67,7 @@ impl Levels {
             | Query::Find(_)
             | Query::Retention(_) => false,
             // It is of the newest state by its nature.
-            Query::Digest(_) => return Self::NONE,
+            Query::Digest(_) | Query::Queue(_) => return Self::NONE,
             Query::Tasks(tasks) => {
                 // By the wall clock, which never shows the same time twice.
                 if !is_past && depends_on_clock(query) {

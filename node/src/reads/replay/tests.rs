@@ -34,7 +34,7 @@ impl Fed {
     /// Applies a command, which must be accepted; what it created.
     pub(crate) fn run(&mut self, body: Body) -> Vec<RecordId> {
         self.index += 1;
-        let command = Command { request: None, author: Author::default(), body };
+        let command = Command { request: None, author: Author::default(), body, extension: None };
         let batch = Batch { stamped: STAMPED, commands: vec![command] };
         let position = Position { term: 1, leader: 0, index: self.index };
         let outcome = self.tables.apply(Entry { position, payload: EntryPayload::Batch(batch) }).unwrap().remove(0);
@@ -117,7 +117,7 @@ fn a_lane_that_is_stopped_is_not_held_against_the_end() {
     };
     let (mut wrong, half) = (of(one), of(other)[..1].to_vec());
     let never = Fact::TaskSet { fields: vec![TaskField::Note("never".to_owned())], mark: None };
-    wrong[0] = Arc::new(Row { fact: never, ..(*wrong[0]).clone() });
+    wrong[0] = Arc::new(Row { fact: Some(never), ..(*wrong[0]).clone() });
     let (start, end) = (fed.tables.view(Some(from)).unwrap(), fed.tables.view(None).unwrap());
     let parts = in_lanes(&start, &end, Mode::Safe, 2, |lanes| {
         lanes[0].send(wrong).unwrap();

@@ -52,8 +52,9 @@ impl<'v, V: View> Worker<'v, V> {
 
     /// Does one event again; whether to go on.
     pub(super) fn step(&mut self, row: &Row) -> Result<bool, V::Error> {
+        let Some(fact) = &row.fact else { return Ok(true) };
         self.part.events += 1;
-        *self.part.types.entry(row.fact.name()).or_default() += 1;
+        *self.part.types.entry(fact.name()).or_default() += 1;
         if self.mode == Mode::DryRun {
             self.touched.insert(row.id);
             return Ok(true);
@@ -62,7 +63,7 @@ impl<'v, V: View> Worker<'v, V> {
             Some(latest) => Some(Arc::clone(latest)),
             None => self.start.get(row.id)?.or_else(|| self.let_go(row)),
         };
-        let event = Event { id: row.stored.version, record: row.id, fact: row.fact.clone() };
+        let event = Event { id: row.stored.version, record: row.id, fact: fact.clone() };
         let made = evolve(event, current.as_deref());
         let Ok(made) = made else {
             self.differs(row.id, Some(row.stored.version), "the event doesn't fit the record before it");
@@ -133,7 +134,7 @@ impl<'v, V: View> Worker<'v, V> {
 
     /// The deletion before a row that restores what isn't there at the start: the history has let go of it.
     fn let_go(&self, row: &Row) -> Option<Arc<Stored>> {
-        let is_restored = matches!(row.fact, Fact::BlockRestored { .. } | Fact::ChangeRestored { .. });
+        let is_restored = matches!(row.fact, Some(Fact::BlockRestored { .. } | Fact::ChangeRestored { .. }));
         let version = row.previous.filter(|previous| is_restored && previous.revision() <= self.from)?;
         let Stored { kind, parent, order, .. } = &*row.stored;
         Some(Arc::new(Stored { version, kind: *kind, parent: *parent, order: order.clone(), record: None }))
@@ -160,7 +161,7 @@ mod tests {
         let (mut machine, mut map) = (Machine::new(), MapView::new());
         let mut rows = Vec::new();
         let mut apply = |revision: u64, body: Body, map: &mut MapView| {
-            let command = Command { request: None, author: Author::default(), body };
+            let command = Command { request: None, author: Author::default(), body, extension: None };
             let batch = Batch { stamped: ClusterTime(revision), commands: vec![command] };
             let effects = machine.apply(&*map, Revision(revision), &batch).unwrap();
             map.commit_effects(&effects);
@@ -224,13 +225,13 @@ mod tests {
     fn an_event_that_says_something_else_is_found() {
         let (before, after, mut rows) = history();
         let other = |note: &str| Fact::TaskSet { fields: vec![TaskField::Note(note.to_owned())], mark: None };
-        rows[1].fact = other("never");
+        rows[1].fact = Some(other("never"));
         let safe = replay(Mode::Safe, &before, &after, &rows);
         assert_eq!((safe.events, safe.difference_count, safe.is_compared), (2, 1, false), "stops there");
         assert_eq!(safe.differences[0].event, Some(rows[1].stored.version.to_u64()));
         // What the next event overwrites is found only where each version is looked at.
         assert_eq!(replay(Mode::Fast, &before, &after, &rows).difference_count, 0);
-        rows[2].fact = other("never");
+        rows[2].fact = Some(other("never"));
         let verbose = replay(Mode::Verbose, &before, &after, &rows);
         assert_eq!((verbose.events, verbose.difference_count), (3, 3), "{:?}", verbose.differences);
         let fast = replay(Mode::Fast, &before, &after, &rows);

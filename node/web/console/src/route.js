@@ -16,7 +16,7 @@ export function go(changes, { replace = false } = {}) {
 }
 
 /** The changes that lead to a view without any filter. */
-export const toView = (view) => ({ view, change: '', assignee: '', q: '', at: '', task: '' });
+export const toView = (view) => ({ view, change: '', assignee: '', q: '', only: '', at: '', task: '' });
 
 export function useRoute() {
   const [route, setRoute] = useState(read);

@@ -47,3 +47,10 @@ export function useTasks({ project, change, at }) {
   }
   return useLive(load, [project, change, at], (message) => !at && message.projects.includes(project));
 }
+
+/** The ids of the tasks that the queue can offer to the visitor. A lease ends without an event, so `tasks` are watched for that. */
+export function useReady({ project, change, tasks, now }) {
+  const expired = tasks?.filter((task) => isOpen(task) && task.claim && !isClaimed(task, now)).length ?? 0;
+  const load = async () => new Set(project ? (await rows('task list', { project, change, ready: true })).map((task) => task.id) : []);
+  return useLive(load, [project, change, expired], (message) => message.projects.includes(project)).data;
+}

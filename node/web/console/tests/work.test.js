@@ -29,6 +29,18 @@ describe('work in the console', () => {
   afterEach(() => browser.reset());
   after(() => Promise.all([cluster.stop(), browser.chromium.close(), chat.close()]));
 
+  it('marks the ready tasks, and says what the others wait for', async () => {
+    const [ann] = await boards('order', ['Dig the bed', 'Sow the beans (depends on 1.1)'], 'ann');
+    await sees(card(ann, 'Dig'), 'Ready');
+    await card(ann, 'Sow').click();
+    await sees(ann.getByRole('dialog'), 'Not ready: depends on order#1.1');
+    await press(ann, 'Close');
+    await ann.getByLabel('Queue').selectOption('ready');
+    await card(ann, 'Sow').waitFor({ state: 'detached' });
+    await cluster.zyflow('task', 'set', 'order#1.1', '--status', 'done');
+    await sees(card(ann, 'Sow'), 'Ready');
+  });
+
   it('reaches the other browser and the files, by mouse and by keys', async () => {
     const [ann, bob] = await boards('moves', ['Paint the fence', 'Mow the lawn'], 'ann', 'bob');
     await card(ann, 'Paint').dragTo(column(ann, 'done'));

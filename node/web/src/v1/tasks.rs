@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::http::StatusCode;
 use axum::response::Response;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::router::OpenApiRouter;
 use utoipa_axum::routes;
@@ -52,6 +52,16 @@ struct NewComment {
     text: String,
 }
 
+/// A task after an update.
+#[derive(Serialize, ToSchema)]
+struct UpdatedTask {
+    #[serde(flatten)]
+    task: Task,
+    /// Set if the update finished another worker's task.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    warning: Option<String>,
+}
+
 /// List tasks.
 #[utoipa::path(
     get, path = "/tasks", tag = "tasks", params(Filter, At, Paging),
@@ -92,11 +102,16 @@ async fn get_task(Param(id): Param<Id>, reader: Reader) -> Result<Response> {
 /// Update a task.
 #[utoipa::path(
     patch, path = "/tasks/{id}", tag = "tasks", request_body = TaskPatch, params(("id" = Id, Path), IfMatch),
-    responses((status = 200, body = Task, headers(("ETag")), description = "The task."))
+    responses((status = 200, body = UpdatedTask, headers(("ETag")), description = "The task."))
 )]
 async fn update_task(Param(id): Param<Id>, Write(writer, patch, _): Write<TaskPatch>) -> Result<Response> {
     let update = Update { expect: writer.expect, ..Update::new(id, patch) };
-    respond(&writer.run(task::update(&writer.caller, update)).await?.0, id).await
+    let mut warning = None;
+    let write = async {
+        task::update(&writer.caller, update).await.inspect(|commit| warning.clone_from(&commit.value[0].warning))
+    };
+    let task = task::get(&writer.run(write).await?.0, &id.into()).await?.value;
+    Ok(versioned(task.version, UpdatedTask { task, warning }))
 }
 
 /// Delete a task and its details.

@@ -67,7 +67,7 @@ fn apply(applier: &Applier, indexes: std::ops::RangeInclusive<u64>) {
     for index in indexes {
         let body = Body::CreateProject { name: format!("project {index}"), files: vec!["tasks.md".to_owned()] };
         let author = Author { name: "test".to_owned(), clock_ms: 0 };
-        let commands = vec![Command { request: None, author, body }];
+        let commands = vec![Command { request: None, author, body, extension: None }];
         let payload = EntryPayload::Batch(Batch { stamped: ClusterTime(1_000), commands });
         let position = Position { term: 1, leader: 0, index };
         applier.tables.apply(Entry { position, payload }).unwrap();

@@ -275,7 +275,7 @@ impl Cluster {
 }
 
 pub fn command(body: Body) -> Command {
-    Command { request: None, author: Author { name: "test".to_owned(), clock_ms: 0 }, body }
+    Command { request: None, author: Author { name: "test".to_owned(), clock_ms: 0 }, body, extension: None }
 }
 
 pub fn project(name: &str) -> Command {

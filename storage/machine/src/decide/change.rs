@@ -11,7 +11,7 @@ use crate::id::{RecordId, Revision};
 use crate::limits::{self, check};
 use crate::order_key::{self, fold};
 use crate::outcome::{Outcome, Reject, StaleField};
-use crate::record::{Kind, Record};
+use crate::record::{Record, RowKind};
 use crate::scratch::Scratch;
 use crate::view::View;
 
@@ -29,10 +29,10 @@ pub(super) fn create_change<V: View>(
     blocks.iter().try_for_each(check_new_block)?;
     let bytes = blocks.iter().map(|block| block.lead.len() + block.mark.len() + block.text.len()).sum();
     check("bytes of a command's texts", bytes, limits::COMMAND_TEXT_BYTES_MAX)?;
-    if known(scratch, Kind::Project, project)?.record.is_none() {
+    if known(scratch, RowKind::Project, project)?.record.is_none() {
         return Err(not_found("project", project).into());
     }
-    check("changes of a project", scratch.count(Kind::Change, project)? + 1, limits::CHANGES_PER_PROJECT_MAX)?;
+    check("changes of a project", scratch.count(RowKind::Change, project)? + 1, limits::CHANGES_PER_PROJECT_MAX)?;
     check_unique(scratch, project, path, None)?;
 
     let change = scratch.create(Fact::ChangeCreated { project, path: path.to_owned() })?;
@@ -59,12 +59,12 @@ fn text_fields<V: View>(
         match op {
             BlockOp::SetFields { block, fields } => {
                 let id = resolve_ref(*block, blocks)?;
-                let stored = known(scratch, Kind::Block, id)?;
+                let stored = known(scratch, RowKind::Block, id)?;
                 task::set_fields(scratch, id, &stored, fields)?;
             }
             BlockOp::SetBlockers { block, on } => {
                 let id = resolve_ref(*block, blocks)?;
-                let stored = known(scratch, Kind::Block, id)?;
+                let stored = known(scratch, RowKind::Block, id)?;
                 let on: Result<_, Reject> = on.iter().map(|each| resolve_ref(*each, blocks)).collect();
                 if let Some(conflict) = task::set_blockers(scratch, cause.author, change, id, &stored, on?)? {
                     conflicts.push(conflict);
@@ -104,7 +104,7 @@ pub(super) fn move_change<V: View>(
     from: &str,
 ) -> Decided<Vec<RecordId>, V> {
     check_path(path)?;
-    let stored = known(scratch, Kind::Change, change)?;
+    let stored = known(scratch, RowKind::Change, change)?;
     let Some(Record::Change(now)) = &stored.record else { return Err(not_found("change", change).into()) };
     if now.path == path {
         return Ok(Vec::new());
@@ -124,15 +124,15 @@ pub(super) fn delete_change<V: View>(
     base: Revision,
 ) -> Decided<Vec<RecordId>, V> {
     check_seen(scratch, base)?;
-    let stored = known(scratch, Kind::Change, change)?;
+    let stored = known(scratch, RowKind::Change, change)?;
     if stored.record.is_none() {
         return Ok(Vec::new());
     }
     check_unchanged(scratch, change, base)?;
-    let blocks = scratch.children(Kind::Block, change)?;
+    let blocks = scratch.children(RowKind::Block, change)?;
     let count = blocks.len();
     for (_, block) in blocks {
-        let stored = known(scratch, Kind::Block, block)?;
+        let stored = known(scratch, RowKind::Block, block)?;
         scratch.change(block, &stored, Fact::BlockDeleted)?;
     }
     scratch.change(change, &stored, Fact::ChangeDeleted)?;
@@ -166,7 +166,7 @@ pub(super) fn check_unchanged<V: View>(scratch: &Scratch<'_, V>, change: RecordI
     };
     check(change)?;
     check_kept(scratch, change, base)?;
-    for block in scratch.changed(Kind::Block, change, base)? {
+    for block in scratch.changed(RowKind::Block, change, base)? {
         check(block.id)?;
     }
     Ok(())
@@ -194,9 +194,9 @@ pub(super) fn check_unique<V: View>(
     path: &str,
     own: Option<RecordId>,
 ) -> Decided<(), V> {
-    let alike = scratch.alike(Kind::Change, project, &fold(path))?;
+    let alike = scratch.alike(RowKind::Change, project, &fold(path))?;
     match alike.into_iter().find(|(_, id)| Some(*id) != own) {
-        Some((order, id)) => Err(exists(Kind::Change, &String::from_utf8_lossy(&order), id).into()),
+        Some((order, id)) => Err(exists(RowKind::Change, &String::from_utf8_lossy(&order), id).into()),
         None => Ok(()),
     }
 }

@@ -35,7 +35,7 @@ use crate::id::{EventId, RecordId, Revision};
 use crate::limits::{self, check};
 use crate::outcome::{Outcome, Reject, StaleField};
 use crate::record::{
-    Block, CONFLICT_FIELDS, Conflict, Field, KIND_TASK, Kind, Record, Settled, Settlement, Status, TaskFields,
+    Block, CONFLICT_FIELDS, Conflict, Field, KIND_TASK, Record, RowKind, Settled, Settlement, Status, TaskFields,
 };
 use crate::scratch::Scratch;
 use crate::view::{Stored, View};
@@ -91,6 +91,7 @@ fn block_of(stored: &Stored) -> Option<&Block> {
             | Record::Point(_)
             | Record::Retention(_)
             | Record::Restore(_)
+            | Record::Attachment(_)
             | Record::Principal(_),
         )
         | None => None,
@@ -164,7 +165,7 @@ impl Edit<'_> {
     }
 
     fn check_change<V: View>(&self, scratch: &Scratch<'_, V>) -> Decided<(), V> {
-        let stored = known(scratch, Kind::Change, self.change)?;
+        let stored = known(scratch, RowKind::Change, self.change)?;
         if stored.record.is_some() {
             return match self.mode {
                 EditMode::Merge => Ok(()),
@@ -182,7 +183,7 @@ impl Edit<'_> {
         if inserted < limits::BLOCKS_COUNTED_FROM {
             return Ok(());
         }
-        let blocks = scratch.children(Kind::Block, self.change)?.len();
+        let blocks = scratch.children(RowKind::Block, self.change)?.len();
         Ok(check("blocks of a change", blocks, limits::BLOCKS_PER_CHANGE_MAX)?)
     }
 
@@ -259,7 +260,7 @@ impl Edit<'_> {
     }
 
     fn any_target<V: View>(&self, scratch: &Scratch<'_, V>, id: RecordId) -> Decided<Target, V> {
-        let stored = known(scratch, Kind::Block, id)?;
+        let stored = known(scratch, RowKind::Block, id)?;
         if stored.parent != self.change {
             return Err(invalid(format!("block {id} is not in change {}", self.change)).into());
         }
@@ -406,7 +407,7 @@ impl Edit<'_> {
         id: RecordId,
         settlement: &Settlement,
     ) -> Decided<(), V> {
-        let stored = known(scratch, Kind::Conflict, id)?;
+        let stored = known(scratch, RowKind::Conflict, id)?;
         let Some(Record::Conflict(conflict)) = &stored.record else { return Err(not_found("conflict", id).into()) };
         if conflict.change != self.change {
             return Err(invalid(format!("conflict {id} is not about change {}", self.change)).into());

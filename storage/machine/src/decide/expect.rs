@@ -6,7 +6,7 @@ use super::{Decided, check_seen, invalid, not_found, stale};
 use crate::command::{Body, Expected};
 use crate::id::{RecordId, Revision};
 use crate::limits::{self, check};
-use crate::record::Kind;
+use crate::record::RowKind;
 use crate::scratch::Scratch;
 use crate::view::{Stored, View};
 
@@ -27,15 +27,16 @@ pub(super) fn check_expected<V: View>(scratch: &Scratch<'_, V>, expected: &[Expe
             return Err(not_found("record", *record).into());
         };
         match stored.kind {
-            Kind::Change => check_unchanged(scratch, *record, *revision)?,
-            Kind::Project => check_project(scratch, *record, &stored, *revision)?,
-            Kind::Block
-            | Kind::Conflict
-            | Kind::Comment
-            | Kind::Point
-            | Kind::Retention
-            | Kind::Restore
-            | Kind::Principal => {
+            RowKind::Change => check_unchanged(scratch, *record, *revision)?,
+            RowKind::Project => check_project(scratch, *record, &stored, *revision)?,
+            RowKind::Block
+            | RowKind::Conflict
+            | RowKind::Comment
+            | RowKind::Point
+            | RowKind::Retention
+            | RowKind::Restore
+            | RowKind::Attachment
+            | RowKind::Principal => {
                 check_one(scratch, *record, &stored, *revision)?;
             }
         }
@@ -52,7 +53,7 @@ fn check_project<V: View>(
 ) -> Decided<(), V> {
     check_one(scratch, project, stored, revision)?;
     check_kept(scratch, project, revision)?;
-    for change in scratch.changed(Kind::Change, project, revision)? {
+    for change in scratch.changed(RowKind::Change, project, revision)? {
         check_one(scratch, change.id, &change.now, revision)?;
     }
     Ok(())

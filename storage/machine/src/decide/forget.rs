@@ -7,7 +7,7 @@ use crate::forget::{MARK, TEXT_BYTES_MIN, Texts};
 use crate::id::RecordId;
 use crate::limits::{self, check};
 use crate::outcome::Reject;
-use crate::record::{Block, Record, TaskFields};
+use crate::record::{Attached, Block, Record, TaskFields};
 use crate::scratch::Scratch;
 use crate::view::View;
 
@@ -18,6 +18,12 @@ pub(super) fn forget<V: View>(scratch: &mut Scratch<'_, V>, asked: &Forget) -> D
     }
     check("records in which a text is to be forgotten", asked.records.len(), limits::FORGOTTEN_RECORDS_MAX)?;
     for id in &asked.records {
+        if let Some(stored) = scratch.get(*id)?
+            && let Some(mut value) = Attached::of(&stored).cloned()
+        {
+            asked.texts.clean_attached(&mut value);
+            scratch.attach(stored.parent, value)?;
+        }
         for fact in changes_of(scratch, *id, &asked.texts)? {
             let Some(stored) = scratch.get(*id)? else { break };
             scratch.change(*id, &stored, fact)?;
@@ -69,7 +75,11 @@ fn changes_of<V: View>(scratch: &Scratch<'_, V>, id: RecordId, texts: &Texts) ->
             texts.clean_policy(&mut clean);
             (clean != project.policy.value).then_some(Fact::PolicySet(clean))
         }
-        Record::Change(_) | Record::Principal(_) | Record::Retention(_) | Record::Restore(_) => None,
+        Record::Change(_)
+        | Record::Principal(_)
+        | Record::Retention(_)
+        | Record::Restore(_)
+        | Record::Attachment(_) => None,
     };
     Ok(fact.into_iter().collect())
 }

@@ -21,12 +21,13 @@ mod task;
 
 pub(crate) use rollback::ROLLBACK_NOT_FIRST;
 
-use crate::command::{Body, NewBlock};
+use crate::command::{Body, Extension, NewBlock, Step};
 use crate::id::{ClusterTime, EventId, RecordId, Revision};
+use crate::level::Level;
 use crate::limits::{self, check};
 use crate::outcome::{Outcome, Reject, StaleField};
 use crate::planted::{Bug, is_planted};
-use crate::record::{Block, KIND_TASK, Kind, Record, RightsChange, Status, TaskFields};
+use crate::record::{Block, KIND_TASK, Record, RightsChange, RowKind, Status, TaskFields};
 use crate::scratch::Scratch;
 use crate::view::{Stored, View};
 use std::sync::Arc;
@@ -56,14 +57,47 @@ pub(crate) struct Cause<'c> {
     pub(crate) author: &'c str,
     /// When, by the cluster's clock.
     pub(crate) now: ClusterTime,
+    pub(crate) extension: Option<&'c Extension>,
 }
 
-/// Does what `body` asks; returns the ids of the records it created.
-pub(crate) fn decide<V: View>(
+impl Cause<'_> {
+    fn worker(&self) -> &str {
+        self.extension.map_or("", |extension| &extension.worker)
+    }
+}
+
+/// Applies a command's body and extension; returns the ids of the records it created.
+pub(crate) fn decide_command<V: View>(
     scratch: &mut Scratch<'_, V>,
     cause: Cause<'_>,
     body: &Body,
 ) -> Decided<Vec<RecordId>, V> {
+    check("bytes of a worker id", cause.worker().len(), limits::NAME_BYTES_MAX)?;
+    let steps = cause.extension.map_or(&[][..], |extension| &extension.steps);
+    check("steps of a command", steps.len(), limits::GROUP_COMMANDS_MAX)?;
+    let created = decide(scratch, cause, body)?;
+    for step in steps {
+        match *step {
+            Step::Configure { project, implied_order, strict_claims } => {
+                project::configure(scratch, project, implied_order, strict_claims)?;
+            }
+        }
+    }
+    if scratch.level() >= Level(5) {
+        claim::release_finished(scratch)?;
+    }
+    Ok(created)
+}
+
+fn decide<V: View>(scratch: &mut Scratch<'_, V>, cause: Cause<'_>, body: &Body) -> Decided<Vec<RecordId>, V> {
+    if let Body::SetTask { task, .. }
+    | Body::Claim { task, .. }
+    | Body::Release { task, .. }
+    | Body::Comment { task, .. } = body
+    {
+        let sets = if let Body::SetTask { fields, .. } = body { &fields[..] } else { &[] };
+        claim::check_id(scratch, cause, *task, sets)?;
+    }
     match body {
         Body::CreateProject { name, files } => project::create_project(scratch, name, files),
         Body::SetPolicy { project, expected, policy } => project::set_policy(scratch, *project, *expected, policy),
@@ -77,13 +111,13 @@ pub(crate) fn decide<V: View>(
             edit.decide(scratch)
         }
         Body::SetTask { task, expected, fields, mark } => {
-            task::set_task(scratch, *task, *expected, fields, mark.as_deref())
+            task::set_task(scratch, cause, *task, *expected, fields, mark.as_deref())
         }
         Body::Claim { task, holder, lease_ms, fields, mark } => {
-            let wish = claim::Wish { holder, lease_ms: *lease_ms, fields, mark: mark.as_deref() };
-            claim::claim(scratch, cause.now, *task, &wish)
+            let request = claim::Request { holder, lease_ms: *lease_ms, fields, mark: mark.as_deref() };
+            claim::claim(scratch, cause, *task, &request)
         }
-        Body::Release { task, holder } => claim::release(scratch, cause.now, *task, holder.as_deref()),
+        Body::Release { task, holder } => claim::release(scratch, cause, *task, holder.as_deref()),
         Body::Comment { task, text } => note::comment(scratch, cause, *task, text),
         Body::CreatePoint { name, at, note, is_automatic } => {
             note::create_point(scratch, cause, name, *at, note, *is_automatic)
@@ -112,7 +146,7 @@ pub(crate) fn decide<V: View>(
 }
 
 /// The newest version of a record that must be there and be of that kind; it may be deleted.
-fn known<V: View>(scratch: &Scratch<'_, V>, kind: Kind, id: RecordId) -> Decided<Arc<Stored>, V> {
+fn known<V: View>(scratch: &Scratch<'_, V>, kind: RowKind, id: RecordId) -> Decided<Arc<Stored>, V> {
     let stored = scratch.get(id)?.ok_or_else(|| not_found(kind.noun(), id))?;
     if stored.kind != kind {
         return Err(Reject::WrongKind { what: kind.noun().to_owned(), id }.into());
@@ -139,7 +173,7 @@ fn check_seen<V: View>(scratch: &Scratch<'_, V>, base: Revision) -> Decided<(), 
 
 /// Refuses a revision that a restore from a backup has undone: its state is no part of this history, so nothing can be held against it.
 fn check_not_undone<V: View>(scratch: &Scratch<'_, V>, revision: Revision) -> Decided<(), V> {
-    for (_, id) in scratch.children(Kind::Restore, RecordId::ROOT)? {
+    for (_, id) in scratch.children(RowKind::Restore, RecordId::ROOT)? {
         let stored = scratch.get(id)?;
         if let Some(Record::Restore(restore)) = stored.as_ref().and_then(|stored| stored.record.as_ref())
             && restore.undid(revision, id.0.revision())
@@ -195,6 +229,7 @@ fn task_of(stored: &Stored, id: RecordId) -> Result<(&Block, &TaskFields), Rejec
             | Record::Point(_)
             | Record::Retention(_)
             | Record::Restore(_)
+            | Record::Attachment(_)
             | Record::Principal(_),
         ) => Err(wrong_kind()),
         None => Err(not_found("task", id)),
@@ -223,6 +258,6 @@ fn check_name(what: &str, name: &str) -> Result<(), Reject> {
     Ok(())
 }
 
-fn exists(kind: Kind, name: &str, id: RecordId) -> Reject {
+fn exists(kind: RowKind, name: &str, id: RecordId) -> Reject {
     Reject::Exists { what: kind.noun().to_owned(), name: name.to_owned(), id }
 }

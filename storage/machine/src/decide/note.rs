@@ -6,7 +6,7 @@ use crate::event::Fact;
 use crate::id::{RecordId, Revision};
 use crate::limits::{self, check};
 use crate::outcome::Reject;
-use crate::record::{Comment, Kind, Point, Record};
+use crate::record::{Comment, Point, Record, RowKind};
 use crate::scratch::Scratch;
 use crate::view::View;
 
@@ -22,7 +22,7 @@ pub(super) fn comment<V: View>(
     }
     let stored = scratch.get(task)?.ok_or_else(|| not_found("task", task))?;
     task_of(&stored, task)?;
-    let comments = scratch.children(Kind::Comment, task)?.len();
+    let comments = scratch.children(RowKind::Comment, task)?.len();
     check("comments of a task", comments + 1, limits::COMMENTS_PER_TASK_MAX)?;
     let comment = Comment { task, author: cause.author.to_owned(), time: cause.now, text: text.to_owned() };
     Ok(vec![scratch.create(Fact::Commented(comment))?])
@@ -49,11 +49,11 @@ pub(super) fn create_point<V: View>(
         let newest = Revision(scratch.revision().0.saturating_sub(1));
         return Err(Reject::NoRevision { revision, oldest, newest }.into());
     }
-    if let Some(id) = scratch.find(Kind::Point, RecordId::ROOT, name.as_bytes())? {
-        let known = known(scratch, Kind::Point, id)?;
+    if let Some(id) = scratch.find(RowKind::Point, RecordId::ROOT, name.as_bytes())? {
+        let known = known(scratch, RowKind::Point, id)?;
         let is_same = matches!(&known.record, Some(Record::Point(point)) if point.revision == revision);
         // Two that are about to do something to one state name it alike: the one point is good for both.
-        return if is_automatic && is_same { Ok(vec![id]) } else { Err(exists(Kind::Point, name, id).into()) };
+        return if is_automatic && is_same { Ok(vec![id]) } else { Err(exists(RowKind::Point, name, id).into()) };
     }
     make_room(scratch)?;
     let point = Point {
@@ -79,8 +79,8 @@ pub(super) fn automatic_point<V: View>(
     let plain = format!("before-{reason}-{before}");
     let mut name = plain.clone();
     let mut copies: usize = 1;
-    while let Some(id) = scratch.find(Kind::Point, RecordId::ROOT, name.as_bytes())? {
-        let known = known(scratch, Kind::Point, id)?;
+    while let Some(id) = scratch.find(RowKind::Point, RecordId::ROOT, name.as_bytes())? {
+        let known = known(scratch, RowKind::Point, id)?;
         if matches!(&known.record, Some(Record::Point(point)) if point.revision == before) {
             return Ok(id);
         }
@@ -109,11 +109,11 @@ pub(super) fn point_before_resolution<V: View>(
 
 /// Refuses a point more than there may be, unless one that the system made can go: the one of the oldest revision.
 fn make_room<V: View>(scratch: &mut Scratch<'_, V>) -> Decided<(), V> {
-    let points = scratch.children(Kind::Point, RecordId::ROOT)?;
+    let points = scratch.children(RowKind::Point, RecordId::ROOT)?;
     let Err(full) = check("rollback points", points.len() + 1, limits::POINTS_MAX) else { return Ok(()) };
     let mut oldest = None;
     for (_, id) in points {
-        let stored = known(scratch, Kind::Point, id)?;
+        let stored = known(scratch, RowKind::Point, id)?;
         if let Some(Record::Point(Point { is_automatic: true, revision, .. })) = &stored.record
             && oldest.as_ref().is_none_or(|(than, _, _)| revision < than)
         {
@@ -125,7 +125,7 @@ fn make_room<V: View>(scratch: &mut Scratch<'_, V>) -> Decided<(), V> {
 }
 
 pub(super) fn remove_point<V: View>(scratch: &mut Scratch<'_, V>, point: RecordId) -> Decided<Vec<RecordId>, V> {
-    let stored = known(scratch, Kind::Point, point)?;
+    let stored = known(scratch, RowKind::Point, point)?;
     if stored.record.is_some() {
         scratch.change(point, &stored, Fact::PointRemoved)?;
     }

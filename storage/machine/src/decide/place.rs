@@ -12,7 +12,7 @@ use crate::id::RecordId;
 use crate::limits::{self, check};
 use crate::order_key;
 use crate::outcome::Reject;
-use crate::record::{Kind, OrderKey};
+use crate::record::{OrderKey, RowKind};
 use crate::scratch::Scratch;
 use crate::view::View;
 use std::collections::BTreeMap;
@@ -52,7 +52,7 @@ impl Places {
     /// The key of a new block.
     pub(super) fn insert<V: View>(&mut self, scratch: &Scratch<'_, V>, anchor: Anchor) -> Decided<OrderKey, V> {
         let (stands, low) = self.behind(scratch, anchor)?;
-        let high = scratch.next(Kind::Block, self.change, low.as_deref())?;
+        let high = scratch.next(RowKind::Block, self.change, low.as_deref())?;
         let key = between(low.as_deref(), high.as_ref())?;
         self.inserted.push(key.0.clone());
         self.tails.insert(anchor, Tail { anchor: stands, last: key.0.clone() });
@@ -70,7 +70,7 @@ impl Places {
             return Err(invalid(format!("block {block} can't be placed after itself")).into());
         }
         let (stands, low) = self.behind(scratch, anchor)?;
-        let (place, last) = match scratch.next(Kind::Block, self.change, low.as_deref())? {
+        let (place, last) = match scratch.next(RowKind::Block, self.change, low.as_deref())? {
             Some((order, next)) if next == block => (Place::Already, order),
             high => {
                 let key = between(low.as_deref(), high.as_ref())?;
@@ -95,7 +95,7 @@ impl Places {
         match anchor {
             Anchor::Start => Ok(None),
             Anchor::After(id) => {
-                let stored = known(scratch, Kind::Block, id)?;
+                let stored = known(scratch, RowKind::Block, id)?;
                 if stored.parent != self.change {
                     return Err(invalid(format!("block {id} is not in change {}", self.change)).into());
                 }

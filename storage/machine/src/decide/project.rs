@@ -3,9 +3,10 @@
 use super::{Decided, check_name, check_seen, exists, invalid, known, not_found, stale};
 use crate::event::Fact;
 use crate::id::{RecordId, Revision};
+use crate::level::Level;
 use crate::limits::{self, check};
 use crate::outcome::Reject;
-use crate::record::{CONFLICT_FIELDS, Kind, Policy, Record};
+use crate::record::{Attached, CONFLICT_FIELDS, Policy, Record, RowKind, Settings};
 use crate::scratch::Scratch;
 use crate::view::View;
 
@@ -22,13 +23,32 @@ pub(super) fn create_project<V: View>(
             return Err(invalid("a glob is empty or holds a control character").into());
         }
     }
-    if let Some(id) = scratch.find(Kind::Project, RecordId::ROOT, name.as_bytes())? {
-        return Err(exists(Kind::Project, name, id).into());
+    if let Some(id) = scratch.find(RowKind::Project, RecordId::ROOT, name.as_bytes())? {
+        return Err(exists(RowKind::Project, name, id).into());
     }
-    let projects = scratch.children(Kind::Project, RecordId::ROOT)?;
+    let projects = scratch.children(RowKind::Project, RecordId::ROOT)?;
     check("projects", projects.len() + 1, limits::PROJECTS_MAX)?;
     let project = scratch.create(Fact::ProjectCreated { name: name.to_owned(), files: files.to_vec() })?;
+    if scratch.level() >= Level(5) {
+        scratch.attach(project, Attached::Settings(Settings { implied_order: true, ..Settings::default() }))?;
+    }
     Ok(vec![project])
+}
+
+pub(super) fn configure<V: View>(
+    scratch: &mut Scratch<'_, V>,
+    project: RecordId,
+    implied_order: Option<bool>,
+    strict_claims: Option<bool>,
+) -> Decided<(), V> {
+    let stored = known(scratch, RowKind::Project, project)?;
+    let Some(Record::Project(now)) = &stored.record else { return Err(not_found("project", project).into()) };
+    let mut settings = Settings::of(scratch.attached(project, Settings::KEY)?);
+    settings.implied_order = implied_order.unwrap_or(settings.implied_order);
+    settings.strict_claims = strict_claims.unwrap_or(settings.strict_claims);
+    // Attachments have no events. This one tells watchers and the log that the project's rules have changed.
+    scratch.change(project, &stored, Fact::PolicySet(now.policy.value.clone()))?;
+    scratch.attach(project, Attached::Settings(settings))
 }
 
 pub(super) fn set_policy<V: View>(
@@ -38,7 +58,7 @@ pub(super) fn set_policy<V: View>(
     policy: &Policy,
 ) -> Decided<Vec<RecordId>, V> {
     check_policy(policy)?;
-    let stored = known(scratch, Kind::Project, project)?;
+    let stored = known(scratch, RowKind::Project, project)?;
     let Some(Record::Project(now)) = &stored.record else { return Err(not_found("project", project).into()) };
     if let Some(expected) = expected {
         check_seen(scratch, expected)?;

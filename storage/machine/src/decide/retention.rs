@@ -7,7 +7,7 @@ use super::{Decided, check_not_undone, invalid, known, stale};
 use crate::event::Fact;
 use crate::id::{ClusterTime, EventId, RecordId, Revision};
 use crate::outcome::Reject;
-use crate::record::{Keep, Kind, Point, Record, Retention};
+use crate::record::{Keep, Point, Record, Retention, RowKind};
 use crate::scratch::Scratch;
 use crate::view::{Stored, View};
 use std::sync::Arc;
@@ -70,8 +70,8 @@ pub(super) fn compact<V: View>(
 /// The automatic points that name an older revision; an error where one was made by somebody.
 fn points_before<V: View>(scratch: &Scratch<'_, V>, to: Revision) -> Decided<Vec<(RecordId, Arc<Stored>)>, V> {
     let mut found = Vec::new();
-    for (_, id) in scratch.children(Kind::Point, RecordId::ROOT)? {
-        let stored = known(scratch, Kind::Point, id)?;
+    for (_, id) in scratch.children(RowKind::Point, RecordId::ROOT)? {
+        let stored = known(scratch, RowKind::Point, id)?;
         let Some(Record::Point(Point { name, revision, is_automatic, .. })) = &stored.record else { continue };
         if *revision >= to {
             continue;
@@ -90,8 +90,8 @@ fn points_before<V: View>(scratch: &Scratch<'_, V>, to: Revision) -> Decided<Vec
 
 /// The one record, if there is one.
 fn current<V: View>(scratch: &Scratch<'_, V>) -> Decided<Option<(RecordId, Arc<Stored>, Retention)>, V> {
-    let Some(id) = scratch.find(Kind::Retention, RecordId::ROOT, Retention::ORDER)? else { return Ok(None) };
-    let stored = known(scratch, Kind::Retention, id)?;
+    let Some(id) = scratch.find(RowKind::Retention, RecordId::ROOT, Retention::ORDER)? else { return Ok(None) };
+    let stored = known(scratch, RowKind::Retention, id)?;
     let retention = match &stored.record {
         Some(Record::Retention(retention)) => Some(*retention),
         _ => None,

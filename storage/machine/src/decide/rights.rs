@@ -5,7 +5,7 @@ use crate::event::Fact;
 use crate::id::RecordId;
 use crate::limits::{self, check};
 use crate::outcome::Reject;
-use crate::record::{CLIENTS, Kind, Principal, Record, RightsChange, Token};
+use crate::record::{CLIENTS, Principal, Record, RightsChange, RowKind, Token};
 use crate::scratch::Scratch;
 use crate::view::{Stored, View};
 use std::sync::Arc;
@@ -54,12 +54,12 @@ struct FoundPrincipal {
 }
 
 fn find_or_create<V: View>(scratch: &mut Scratch<'_, V>, name: &str, is_group: bool) -> Decided<FoundPrincipal, V> {
-    let there = scratch.find(Kind::Principal, RecordId::ROOT, name.as_bytes())?;
+    let there = scratch.find(RowKind::Principal, RecordId::ROOT, name.as_bytes())?;
     let id = match there {
         Some(id) => id,
         None => scratch.create(Fact::PrincipalCreated { name: name.to_owned(), is_group })?,
     };
-    let stored = known(scratch, Kind::Principal, id)?;
+    let stored = known(scratch, RowKind::Principal, id)?;
     let Some(Record::Principal(principal)) = &stored.record else { return Err(not_found("principal", id).into()) };
     let principal = principal.clone();
     Ok(FoundPrincipal { id, stored, principal, is_new: there.is_none() })
@@ -102,7 +102,7 @@ fn check_scope<V: View>(scratch: &Scratch<'_, V>, scope: RecordId) -> Decided<()
     if scope == RecordId::ROOT {
         return Ok(());
     }
-    let stored = known(scratch, Kind::Project, scope)?;
+    let stored = known(scratch, RowKind::Project, scope)?;
     if stored.record.is_none() { Err(not_found("project", scope).into()) } else { Ok(()) }
 }
 

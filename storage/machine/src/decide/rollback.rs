@@ -21,7 +21,7 @@ use crate::event::Fact;
 use crate::id::{RecordId, Revision};
 use crate::limits::{self, check};
 use crate::outcome::{Outcome, Reject, StaleField};
-use crate::record::{Block, Claim, Conflict, Kind, Record, Settled, SettledBy, Settlement, Strategy, TaskFields};
+use crate::record::{Block, Claim, Conflict, Record, RowKind, Settled, SettledBy, Settlement, Strategy, TaskFields};
 use crate::scratch::Scratch;
 use crate::view::{Changed, Stored, View};
 use std::collections::BTreeMap;
@@ -62,12 +62,12 @@ impl Rollback {
         let mut found = Found { at: scratch.revision(), author, steps: Vec::new(), stale: Vec::new() };
         match self.scope {
             Scope::All => {
-                for (_, project) in scratch.children(Kind::Project, RecordId::ROOT)? {
+                for (_, project) in scratch.children(RowKind::Project, RecordId::ROOT)? {
                     self.look_at_project(scratch, &mut found, project)?;
                 }
             }
             Scope::Project(project) => {
-                self.check_was_there(scratch, Kind::Project, project)?;
+                self.check_was_there(scratch, RowKind::Project, project)?;
                 self.look_at_project(scratch, &mut found, project)?;
             }
             Scope::Change(change) => self.look_at_change_alone(scratch, &mut found, change)?,
@@ -93,7 +93,7 @@ impl Rollback {
     }
 
     /// What was made later can't go back as such; what was deleted at `to` is deleted again.
-    fn check_was_there<V: View>(&self, scratch: &Scratch<'_, V>, kind: Kind, id: RecordId) -> Decided<(), V> {
+    fn check_was_there<V: View>(&self, scratch: &Scratch<'_, V>, kind: RowKind, id: RecordId) -> Decided<(), V> {
         known(scratch, kind, id)?;
         match scratch.get_at(id, self.to)? {
             Some(_) => Ok(()),
@@ -102,7 +102,7 @@ impl Rollback {
     }
 
     fn look_at_project<V: View>(&self, scratch: &Scratch<'_, V>, found: &mut Found, id: RecordId) -> Decided<(), V> {
-        let now = known(scratch, Kind::Project, id)?;
+        let now = known(scratch, RowKind::Project, id)?;
         if now.version.revision() > self.to {
             let changed = Changed { id, then: scratch.get_at(id, self.to)?, now };
             self.note_stale(found, &changed);
@@ -113,8 +113,8 @@ impl Rollback {
             }
         }
         let mut changes: BTreeMap<RecordId, Option<Changed>> =
-            scratch.children(Kind::Change, id)?.into_iter().map(|(_, change)| (change, None)).collect();
-        for changed in scratch.changed(Kind::Change, id, self.to)? {
+            scratch.children(RowKind::Change, id)?.into_iter().map(|(_, change)| (change, None)).collect();
+        for changed in scratch.changed(RowKind::Change, id, self.to)? {
             changes.insert(changed.id, Some(changed));
         }
         changes.into_iter().try_for_each(|(change, changed)| self.look_at_change(scratch, found, change, changed))
@@ -127,11 +127,11 @@ impl Rollback {
         found: &mut Found,
         id: RecordId,
     ) -> Decided<(), V> {
-        self.check_was_there(scratch, Kind::Change, id)?;
-        let now = known(scratch, Kind::Change, id)?;
+        self.check_was_there(scratch, RowKind::Change, id)?;
+        let now = known(scratch, RowKind::Change, id)?;
         let then = scratch.get_at(id, self.to)?;
         if let Some(Record::Change(was)) = then.as_ref().and_then(|then| then.record.as_ref()) {
-            let others = scratch.count(Kind::Change, was.project)? - usize::from(now.record.is_some());
+            let others = scratch.count(RowKind::Change, was.project)? - usize::from(now.record.is_some());
             check("changes of a project", others + 1, limits::CHANGES_PER_PROJECT_MAX)?;
             check_unique(scratch, was.project, &was.path, Some(id))?;
         }
@@ -160,11 +160,11 @@ impl Rollback {
                 (None, _) => return Ok(()),
             }
         }
-        for changed in scratch.changed(Kind::Block, id, self.to)? {
+        for changed in scratch.changed(RowKind::Block, id, self.to)? {
             self.note_stale(found, &changed);
             found.add(&changed, of_block(&changed))?;
         }
-        for changed in scratch.changed(Kind::Conflict, id, self.to)? {
+        for changed in scratch.changed(RowKind::Conflict, id, self.to)? {
             self.note_stale(found, &changed);
             let facts = found.of_conflict(&changed);
             found.add(&changed, facts)?;

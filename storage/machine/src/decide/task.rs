@@ -1,12 +1,13 @@
 //! Runtime fields of a task: set, never toggled; status and check mark follow each other.
 
-use super::{Decided, check_seen, invalid, is_check, known, not_found, stale, task_of};
+use super::{Cause, Decided, check_seen, claim, invalid, is_check, known, not_found, stale, task_of};
 use crate::command::TaskField;
 use crate::event::Fact;
 use crate::id::{RecordId, Revision};
+use crate::level::Level;
 use crate::limits::{self, check};
 use crate::outcome::Reject;
-use crate::record::{Block, Conflict, ConflictClass, Kind, Policy, Record, Status};
+use crate::record::{Block, Conflict, ConflictClass, Policy, Record, RowKind, Status};
 use crate::scratch::Scratch;
 use crate::view::{Stored, View};
 use std::collections::BTreeSet;
@@ -15,6 +16,7 @@ use std::sync::Arc;
 
 pub(super) fn set_task<V: View>(
     scratch: &mut Scratch<'_, V>,
+    cause: Cause<'_>,
     task: RecordId,
     expected: Option<Revision>,
     fields: &[TaskField],
@@ -28,7 +30,11 @@ pub(super) fn set_task<V: View>(
             return Err(stale(scratch, task, field, stored.version));
         }
     }
+    let finishes = fields.iter().any(|field| matches!(field, TaskField::Status(status) if !status.is_open()));
     let Change { fields, mark } = changes(scratch, task, &stored, fields, mark)?;
+    if finishes && task_of(&stored, task)?.1.claim.value.is_some() {
+        claim::check_finish(scratch, cause, task)?;
+    }
     if !fields.is_empty() || mark.is_some() {
         scratch.change(task, &stored, Fact::TaskSet { fields, mark })?;
     }
@@ -142,7 +148,7 @@ pub(super) fn check_transition<V: View>(
     if from == to {
         return Ok(());
     }
-    let project = scratch.get(known(scratch, Kind::Change, block.change)?.parent)?;
+    let project = scratch.get(known(scratch, RowKind::Change, block.change)?.parent)?;
     if project.as_deref().and_then(policy_of).is_none_or(|policy| policy.allows(from, to)) {
         return Ok(());
     }
@@ -259,6 +265,13 @@ fn check_blockers<V: View>(
         let stored = scratch.get(blocker)?.ok_or_else(|| not_found("task", blocker))?;
         task_of(&stored, blocker)?;
     }
+    let is_bounded = scratch.level() >= Level(5);
+    let mut checks = scratch.cycle_checks.borrow_mut();
+    checks.blockers.extend(blockers);
+    // Nothing waits for a new task that this command has not named as a blocker, so it can't be in a cycle.
+    if is_bounded && scratch.is_new(task) && !checks.blockers.contains(&task) {
+        return Ok(());
+    }
     let mut seen = BTreeSet::new();
     let mut open: Vec<RecordId> = blockers.iter().copied().collect();
     while let Some(id) = open.pop() {
@@ -269,6 +282,8 @@ fn check_blockers<V: View>(
             continue;
         }
         check("tasks that a task waits for, all told", seen.len(), limits::BLOCKED_BY_WALK_MAX)?;
+        checks.visits += usize::from(is_bounded);
+        check("dependencies to check in one command", checks.visits, limits::CYCLE_CHECK_VISITS_MAX)?;
         if let Some(stored) = scratch.get(id)?
             && let Ok((_, fields)) = task_of(&stored, id)
         {

@@ -5,7 +5,7 @@ use zyflow_machine::command::{Author, Batch, Body, Command, NewBlock};
 use zyflow_machine::format;
 use zyflow_machine::id::{ClusterTime, RecordId, Revision};
 use zyflow_machine::outcome::Outcome;
-use zyflow_machine::record::{Kind, Record};
+use zyflow_machine::record::{Record, RowKind};
 use zyflow_machine::session::digest_of_saved;
 use zyflow_machine::view::View;
 use zyflow_machine::{Digest, Effects, Machine, MapView};
@@ -46,7 +46,9 @@ impl Node {
             hasher.update(&format::encode_outcome(outcome));
         }
         for (row, provenance) in &effects.rows {
-            hasher.update(&row.version.to_u64().to_be_bytes()).update(&format::encode_fact(&row.fact));
+            hasher
+                .update(&row.version.to_u64().to_be_bytes())
+                .update(&row.fact.as_ref().map(format::encode_fact).unwrap_or_default());
             hasher.update(&format::encode_record(row.record.as_ref())).update(&format::encode_provenance(provenance));
         }
         *hasher.finalize().as_bytes()
@@ -72,7 +74,7 @@ impl Node {
 
     /// A project and in it a change of these blocks; the change and its blocks.
     pub fn change(&mut self, path: &str, blocks: Vec<NewBlock>) -> (RecordId, Vec<RecordId>) {
-        let project = match self.view.find(Kind::Project, RecordId::ROOT, b"p").unwrap() {
+        let project = match self.view.find(RowKind::Project, RecordId::ROOT, b"p").unwrap() {
             Some(project) => project,
             None => self.create(Body::CreateProject { name: "p".to_owned(), files: Vec::new() })[0],
         };
@@ -89,7 +91,7 @@ impl Node {
 
 /// A command without a request.
 pub fn command(body: Body) -> Command {
-    Command { request: None, author: Author { name: "ann".to_owned(), clock_ms: 7 }, body }
+    Command { request: None, author: Author { name: "ann".to_owned(), clock_ms: 7 }, body, extension: None }
 }
 
 /// A task where the line has a box, else prose; a line end is added.

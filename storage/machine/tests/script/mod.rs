@@ -14,7 +14,7 @@ use zyflow_machine::forget::Texts;
 use zyflow_machine::id::{ClusterTime, RecordId, RequestId, Revision, SessionId};
 use zyflow_machine::outcome::Outcome;
 use zyflow_machine::record::{
-    Conflict, ConflictClass, Keep, Kind, Policy, Priority, Record, RightsChange, SettledBy, Settlement, Status,
+    Conflict, ConflictClass, Keep, Policy, Priority, Record, RightsChange, RowKind, SettledBy, Settlement, Status,
     Strategy, Token,
 };
 use zyflow_machine::view::View;
@@ -79,7 +79,7 @@ fn show(node: &Node, path: &str, out: &mut String) {
         writeln!(out, "no such change").unwrap();
         return;
     };
-    for kind in [Kind::Block, Kind::Conflict] {
+    for kind in [RowKind::Block, RowKind::Conflict] {
         for (_, id) in node.view.children(kind, change).unwrap() {
             match node.record(id).unwrap() {
                 Record::Block(block) => {
@@ -91,7 +91,7 @@ fn show(node: &Node, path: &str, out: &mut String) {
                     });
                     let text = block.lead + &block.mark.value + &block.text.value;
                     writeln!(out, "{id}  {}{status}", text.trim_end()).unwrap();
-                    for (_, id) in node.view.children(Kind::Comment, id).unwrap() {
+                    for (_, id) in node.view.children(RowKind::Comment, id).unwrap() {
                         let Some(Record::Comment(comment)) = node.record(id) else { continue };
                         writeln!(out, "  {id}  {} said {:?}", comment.author, comment.text).unwrap();
                     }
@@ -103,6 +103,7 @@ fn show(node: &Node, path: &str, out: &mut String) {
                 | Record::Point(_)
                 | Record::Retention(_)
                 | Record::Restore(_)
+                | Record::Attachment(_)
                 | Record::Principal(_) => {}
             }
         }
@@ -121,7 +122,7 @@ fn of_conflict(conflict: &Conflict) -> String {
 }
 
 fn points(node: &Node, out: &mut String) {
-    for (_, id) in node.view.children(Kind::Point, RecordId::ROOT).unwrap() {
+    for (_, id) in node.view.children(RowKind::Point, RecordId::ROOT).unwrap() {
         let Some(Record::Point(point)) = node.record(id) else { continue };
         writeln!(out, "{id}  {} at {} by {}", point.name, point.revision, point.author).unwrap();
     }
@@ -146,7 +147,8 @@ fn of_outcome(outcome: &Outcome) -> String {
 }
 
 fn of_row(row: &RowChange) -> String {
-    let what = match &row.fact {
+    let Some(fact) = &row.fact else { return format!("{} attached to {}", row.version, row.parent) };
+    let what = match fact {
         Fact::ProjectCreated { name, .. } => format!("project created {name}"),
         Fact::ChangeCreated { path, .. } => format!("change created {path}"),
         Fact::ChangeDeleted => "change deleted".to_owned(),
@@ -237,7 +239,7 @@ fn parse(node: &Node, line: &str) -> Command {
         "close" => Body::CloseSession,
         "project" => Body::CreateProject { name: words[1].clone(), files: words[2..].to_vec() },
         "change" => {
-            let project = node.view.find(Kind::Project, RecordId::ROOT, words[1].as_bytes()).unwrap();
+            let project = node.view.find(RowKind::Project, RecordId::ROOT, words[1].as_bytes()).unwrap();
             let blocks: Vec<NewBlock> = words[3..].iter().map(|line| block(line)).collect();
             let (ops, _) = operations(&words);
             let blocks = if ops.is_empty() { blocks } else { blocks[..words.len() - 3 - ops.len()].to_vec() };
@@ -267,7 +269,7 @@ fn parse(node: &Node, line: &str) -> Command {
         "rollback" => Body::Rollback {
             scope: match words[1].as_str() {
                 "all" => Scope::All,
-                word => match node.view.find(Kind::Project, RecordId::ROOT, word.as_bytes()).unwrap() {
+                word => match node.view.find(RowKind::Project, RecordId::ROOT, word.as_bytes()).unwrap() {
                     Some(project) => Scope::Project(project),
                     None => Scope::Change(change(node, word)),
                 },
@@ -312,7 +314,7 @@ fn parse(node: &Node, line: &str) -> Command {
 fn rights_change(node: &Node, words: &[String]) -> RightsChange {
     let scope = |name: &str| match name {
         "all" => RecordId::ROOT,
-        name => node.view.find(Kind::Project, RecordId::ROOT, name.as_bytes()).unwrap().unwrap_or_else(|| id(name)),
+        name => node.view.find(RowKind::Project, RecordId::ROOT, name.as_bytes()).unwrap().unwrap_or_else(|| id(name)),
     };
     let word = |at: usize| words[at].clone();
     match words[0].as_str() {
@@ -346,7 +348,7 @@ fn expectation(text: &str) -> Expected {
 
 /// `policy p text=MERGE todo=in-progress,blocked`: strategies by field, transitions by status.
 fn policy(node: &Node, words: &[String]) -> Body {
-    let project = node.view.find(Kind::Project, RecordId::ROOT, words[1].as_bytes()).unwrap();
+    let project = node.view.find(RowKind::Project, RecordId::ROOT, words[1].as_bytes()).unwrap();
     let mut policy = Policy::default();
     for (name, value) in words[2..].iter().filter_map(|word| word.split_once('=')) {
         match value {
@@ -474,8 +476,8 @@ fn change(node: &Node, word: &str) -> RecordId {
 }
 
 fn find_change(node: &Node, path: &str) -> Option<RecordId> {
-    let projects = node.view.children(Kind::Project, RecordId::ROOT).unwrap();
-    projects.into_iter().find_map(|(_, project)| node.view.find(Kind::Change, project, path.as_bytes()).unwrap())
+    let projects = node.view.children(RowKind::Project, RecordId::ROOT).unwrap();
+    projects.into_iter().find_map(|(_, project)| node.view.find(RowKind::Change, project, path.as_bytes()).unwrap())
 }
 
 /// Words between separators; quotes and brackets hold a word together, quotes are dropped outside of brackets, `\n` is a line end.

@@ -9,7 +9,7 @@ use zyflow_machine::command::{
 };
 use zyflow_machine::id::{ClusterTime, EventId, RecordId, RequestId, Revision, SessionId};
 use zyflow_machine::record::{
-    ConflictClass, Keep, Kind, Policy, Priority, SettledBy, Settlement, Status, Strategy as Way,
+    ConflictClass, Keep, Policy, Priority, RowKind, SettledBy, Settlement, Status, Strategy as Way,
 };
 
 /// What a command may refer to: the state before its batch.
@@ -27,15 +27,15 @@ pub struct Ids {
 
 impl Ids {
     pub fn of(node: &Node) -> Self {
-        let of_kind = |wanted: Kind| node.view.records().filter(move |(_, record)| record.kind() == wanted);
-        let blocks = |change| node.view.all(Kind::Block, change).collect();
+        let of_kind = |wanted: RowKind| node.view.records().filter(move |(_, record)| record.kind() == wanted);
+        let blocks = |change| node.view.all(RowKind::Block, change).collect();
         Self {
-            projects: of_kind(Kind::Project).map(|(id, _)| id).collect(),
-            changes: of_kind(Kind::Change).map(|(id, _)| (id, blocks(id))).collect(),
-            all_changes: of_kind(Kind::Project).flat_map(|(id, _)| node.view.all(Kind::Change, id)).collect(),
+            projects: of_kind(RowKind::Project).map(|(id, _)| id).collect(),
+            changes: of_kind(RowKind::Change).map(|(id, _)| (id, blocks(id))).collect(),
+            all_changes: of_kind(RowKind::Project).flat_map(|(id, _)| node.view.all(RowKind::Change, id)).collect(),
             sessions: node.machine.sessions().map(|(id, _)| id).collect(),
-            conflicts: of_kind(Kind::Conflict).map(|(id, _)| id).collect(),
-            points: of_kind(Kind::Point).map(|(id, _)| id).collect(),
+            conflicts: of_kind(RowKind::Conflict).map(|(id, _)| id).collect(),
+            points: of_kind(RowKind::Point).map(|(id, _)| id).collect(),
             revision: node.machine.revision(),
         }
     }

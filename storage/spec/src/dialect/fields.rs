@@ -23,6 +23,8 @@ pub(crate) enum Fact {
     Label,
     /// Ids of the tasks that come first.
     BlockedBy,
+    /// The same, with ids that may be any words.
+    BlockedByKey,
     /// Requirements that it serves.
     Requirement,
     /// It may be left out.
@@ -110,7 +112,9 @@ pub(crate) const COMMON: &[Field] = &[
     (Key("anforderungen"), Fact::Requirement),
     (Key("требования"), Fact::Requirement),
     (After("depends on "), Fact::BlockedBy),
+    (After("depends on:"), Fact::BlockedBy),
     (After("blocked by "), Fact::BlockedBy),
+    (After("blocked by:"), Fact::BlockedBy),
     (Flag("[P]"), Fact::Parallel),
 ];
 
@@ -161,14 +165,13 @@ pub(crate) const OBSIDIAN: &[Field] = &[
     (Picture("⏬"), Fact::Urgency(Urgency::Low)),
     (After("📅"), Fact::Due),
     (After("📆"), Fact::Due),
-    (After("🗓️"), Fact::Due),
     (After("🗓"), Fact::Due),
     (After("🆔"), Fact::Id),
-    (After("⛔"), Fact::BlockedBy),
+    (After("⛔"), Fact::BlockedByKey),
     (Inline("due"), Fact::Due),
     (Inline("priority"), Fact::Priority),
     (Inline("id"), Fact::Id),
-    (Inline("dependsOn"), Fact::BlockedBy),
+    (Inline("dependsOn"), Fact::BlockedByKey),
     (Inline("assignee"), Fact::Assignee),
     (Prefix("#"), Fact::Label),
 ];

@@ -3,7 +3,7 @@
 use crate::dialect::Dialect;
 use crate::dialect::fields::{Fact, Syntax};
 use crate::dialect::rules::{Rules, rules_of};
-use crate::facts::{TaskFacts, value};
+use crate::facts::{TaskFacts, value, visible};
 use crate::state::State;
 use crate::table;
 
@@ -77,7 +77,7 @@ fn keyed<'t>(text: &'t str, rules: &Rules) -> Option<(Fact, &'t str)> {
         body.char_indices().take_while(|(at, _)| *at <= KEY_BYTES_MAX).find(|(_, one)| matches!(one, ':' | '：'));
     let (end, colon) = key_end?;
     let key = body.get(..end)?.trim_matches(['*', '_', ' ']);
-    let fact = fact_of(&table::plain_name(key), rules)?;
+    let fact = fact_of(&table::plain_name(&visible(key)), rules)?;
     Some((fact, body.get(end + colon.len_utf8()..)?))
 }
 

@@ -2,7 +2,7 @@
 
 use crate::dialect::fields::{Fact, Syntax};
 use crate::dialect::rules::Rules;
-use crate::facts::{TaskFacts, value};
+use crate::facts::{TaskFacts, value, visible};
 use crate::state::State;
 
 /// Longest word that can be a label or a name with its sign, in bytes.
@@ -16,6 +16,8 @@ const STATE_TAGS_MAX: usize = 16;
 
 /// Reads all fields in the text of a task, which is what follows its mark.
 pub(super) fn read(text: &str, rules: &Rules, facts: &mut TaskFacts) {
+    // Labels keep their joiners, which some scripts need.
+    let (exact, text) = (text, &*visible(text));
     for (syntax, fact) in rules.fields.iter().copied().flatten() {
         match *syntax {
             Syntax::Flag(flag) if find_word(text, flag).is_some() => value::read(*fact, "", facts),
@@ -30,7 +32,7 @@ pub(super) fn read(text: &str, rules: &Rules, facts: &mut TaskFacts) {
             }
             Syntax::Inline(key) => inline(text, key).for_each(|found| value::read(*fact, found, facts)),
             Syntax::Star if text.starts_with("]*") => value::read(*fact, "", facts),
-            Syntax::Prefix(_) | Syntax::Date => words(text, *syntax, *fact, rules, facts),
+            Syntax::Prefix(_) | Syntax::Date => words(exact, *syntax, *fact, rules, facts),
             Syntax::Flag(_) | Syntax::Picture(_) | Syntax::Star | Syntax::Key(_) | Syntax::Front(_) => {}
         }
     }

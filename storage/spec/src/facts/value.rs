@@ -3,8 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::dialect::fields::Fact;
-use crate::facts::{FACT_BYTES_MAX, FACT_VALUES_MAX, TaskFacts};
-use crate::naming;
+use crate::facts::{FACT_BYTES_MAX, FACT_VALUES_MAX, TaskFacts, references, visible};
 use crate::state::Urgency;
 
 /// Signs around a value that don't belong to it.
@@ -20,7 +19,7 @@ pub(super) fn read(fact: Fact, value: &str, facts: &mut TaskFacts) {
         Fact::Priority => facts.urgency = facts.urgency.or_else(|| urgency(value)),
         Fact::Due => facts.due = facts.due.take().or_else(|| date(value.trim_matches(WRAPPERS)).map(str::to_owned)),
         Fact::Id => {
-            if let Some(id) = name(value) {
+            if let Some(id) = name(&visible(value)) {
                 facts.id = Some(id.to_owned());
             }
         }
@@ -34,7 +33,12 @@ pub(super) fn read(fact: Fact, value: &str, facts: &mut TaskFacts) {
                 value.split(SEPARATORS).filter_map(|part| name(part.trim_matches(WRAPPERS).trim_start_matches('#')));
             extend(&mut facts.labels, labels);
         }
-        Fact::BlockedBy => extend(&mut facts.blocked_by, value.split(SEPARATORS).filter_map(first_id)),
+        Fact::BlockedBy => {
+            for part in visible(value).split(SEPARATORS) {
+                extend(&mut facts.blocked_by, references::leading(part.trim_matches(WRAPPERS)));
+            }
+        }
+        Fact::BlockedByKey => extend(&mut facts.blocked_by, references::keys(&visible(value))),
         Fact::Requirement => extend(&mut facts.requirements, value.split(SEPARATORS).filter_map(requirement)),
         Fact::Optional => facts.is_optional = true,
         Fact::Parallel => facts.is_parallel = true,
@@ -46,7 +50,8 @@ pub(super) fn read(fact: Fact, value: &str, facts: &mut TaskFacts) {
 pub(super) fn read_leading(fact: Fact, text: &str, facts: &mut TaskFacts) {
     match fact {
         Fact::Due => read(fact, first_bytes(text.trim_start(), DATE_BYTES), facts),
-        Fact::BlockedBy => extend(&mut facts.blocked_by, leading_ids(text)),
+        Fact::BlockedBy => extend(&mut facts.blocked_by, references::leading(text)),
+        Fact::BlockedByKey => read(fact, text, facts),
         Fact::Priority | Fact::Id | Fact::Assignee | Fact::Label | Fact::Requirement => {
             let text = text.trim_start();
             let end = text.find(|symbol: char| symbol.is_whitespace() || matches!(symbol, ',' | ';' | ')' | ']'));
@@ -56,14 +61,12 @@ pub(super) fn read_leading(fact: Fact, text: &str, facts: &mut TaskFacts) {
     }
 }
 
-fn extend<'v>(set: &mut BTreeSet<String>, values: impl Iterator<Item = &'v str>) {
+fn extend(set: &mut BTreeSet<String>, values: impl Iterator<Item = impl Into<String>>) {
     for value in values {
         if set.len() >= FACT_VALUES_MAX {
             return;
         }
-        if !set.contains(value) {
-            set.insert(value.to_owned());
-        }
+        set.insert(value.into());
     }
 }
 
@@ -81,42 +84,12 @@ fn urgency(value: &str) -> Option<Urgency> {
     Urgency::of_word(first_bytes(value.get(..end)?, FACT_BYTES_MAX))
 }
 
-/// One id, with words behind it (`1.2`, `Task 1.2 (types)`), or a single word with a digit (`task-3`).
-fn first_id(part: &str) -> Option<&str> {
-    let part = part.trim_matches(WRAPPERS);
-    let is_part = |byte: u8| byte.is_ascii_alphanumeric() || matches!(byte, b'-' | b'_' | b'.');
-    let is_word =
-        || part.bytes().all(is_part) && !part.contains("..") && part.contains(|one: char| one.is_ascii_digit());
-    naming::reference(part).and_then(|length| part.get(..length)).or_else(|| name(part).filter(|_| is_word()))
-}
-
 /// A requirement: a number or code, or words that name one.
 fn requirement(part: &str) -> Option<&str> {
     let part = part.trim_matches(WRAPPERS);
     let bare =
         ["Requirements ", "Requirement ", "Req "].iter().find_map(|word| part.strip_prefix(word)).unwrap_or(part);
     name(bare)
-}
-
-/// The ids of a list that a text begins with: `T003, T004 and T005)`.
-fn leading_ids(text: &str) -> impl Iterator<Item = &str> {
-    let mut rest = text;
-    std::iter::from_fn(move || {
-        let start = rest.trim_start_matches([' ', '\u{a0}', '\t', ',', '、', '，', '&', '+', '[', '`', '*', '_']);
-        let start = start.strip_prefix("and ").unwrap_or(start);
-        let length = naming::reference(start).or_else(|| key_bytes(start))?;
-        rest = start.get(length..)?;
-        start.get(..length)
-    })
-}
-
-/// A made-up id, as Obsidian Tasks gives them: six characters, or letters and digits mixed.
-fn key_bytes(text: &str) -> Option<usize> {
-    let length = text.bytes().take(FACT_BYTES_MAX).take_while(u8::is_ascii_alphanumeric).count();
-    let key = text.get(..length)?;
-    let is_key = length == 6
-        || (key.contains(|one: char| one.is_ascii_digit()) && key.contains(|one: char| one.is_ascii_lowercase()));
-    is_key.then_some(length)
 }
 
 /// Bytes of `YYYY-MM-DD`.
@@ -177,7 +150,7 @@ mod tests {
 
     #[test]
     fn ids_are_read_up_to_the_first_other_word() {
-        let ids = |text: &str| leading_ids(text).map(str::to_owned).collect::<Vec<_>>();
+        let ids = |text: &str| references::leading(text).collect::<Vec<_>>();
         assert_eq!(ids("T003, T004 and 1.2)"), ["T003", "T004", "1.2"]);
         assert_eq!(ids(" abc1 , x9y2z1 later"), ["abc1", "x9y2z1"]);
         assert_eq!(ids("Task 1.2"), ["Task 1.2"]);

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use zyflow_machine::command::{Anchor, BlockOp, Body, Scope};
 use zyflow_machine::id::{ClusterTime, EventId, RecordId, Revision};
-use zyflow_machine::record::Kind;
+use zyflow_machine::record::RowKind;
 use zyflow_machine::view::View;
 
 use super::{LookedPast, Reading, Then};
@@ -154,7 +154,9 @@ fn what_memory_tells_no_more_is_read() {
 fn a_version_that_is_missing_is_damage_unless_the_horizon_has_passed_it() {
     let (mut node, change, tasks) = edited(|_| {});
     let view = at(&node, 45);
-    let LookedPast::Partly(known) = view.look_past((Kind::Block, change)).unwrap() else { panic!("nothing is kept") };
+    let LookedPast::Partly(known) = view.look_past((RowKind::Block, change)).unwrap() else {
+        panic!("nothing is kept")
+    };
     let missing = EventId::new(Revision(20), 900).unwrap();
     let find = || {
         let mut reading = Reading { view: &view, base: &known.base, connection: None };
@@ -181,7 +183,7 @@ fn what_is_kept_is_bounded() {
         assert!(base.past.families.weighted_size() <= 100 << 10, "at {revision}");
     }
     let base = past(&node);
-    let kept = |revision| base.past.families.contains_key(&((Kind::Block, change), Revision(revision), Revision(0)));
+    let kept = |revision| base.past.families.contains_key(&((RowKind::Block, change), Revision(revision), Revision(0)));
     assert!(kept(41) && kept(40) && !kept(2), "the last few are kept");
 }
 
@@ -189,7 +191,7 @@ fn what_is_kept_is_bounded() {
 #[test]
 fn below_the_horizon_there_is_no_answer_whatever_was_read_or_kept() {
     let (mut node, change, _) = noted(|_| {});
-    let family = (Kind::Block, change);
+    let family = (RowKind::Block, change);
     let (kept, reading) = (at(&node, 20), at(&node, 21));
     kept.blocks(change).unwrap();
     let looked = reading.look_past(family).unwrap();

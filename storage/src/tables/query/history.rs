@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use rusqlite::Connection;
 use zyflow_machine::id::{EventId, RecordId, Revision};
-use zyflow_machine::record::Kind;
+use zyflow_machine::record::RowKind;
 use zyflow_machine::view::is_gone;
 
 use super::Version;
@@ -29,7 +29,7 @@ pub(super) struct History<'v> {
     view: &'v TablesView,
     record: RecordId,
     /// The kinds of the records that belong to it and count too.
-    kinds: &'v [Kind],
+    kinds: &'v [RowKind],
     /// Versions that SQLite may not have yet.
     here: BTreeMap<EventId, RecordedRow>,
     base: Arc<Base>,
@@ -38,7 +38,7 @@ pub(super) struct History<'v> {
 
 impl<'v> History<'v> {
     /// Looks into the overlay, which must be done before SQLite is asked: what is written meanwhile is in both, and never in none.
-    pub(super) fn begin(view: &'v TablesView, record: RecordId, kinds: &'v [Kind]) -> Result<Self, TablesError> {
+    pub(super) fn begin(view: &'v TablesView, record: RecordId, kinds: &'v [RowKind]) -> Result<Self, TablesError> {
         let at = view.revision();
         let overlay = view.shared().overlay()?;
         let (mut rows, base) = overlay.look_chain(record, at);
@@ -92,7 +92,7 @@ impl<'v> History<'v> {
     fn opened(&self, connection: &Connection, version: EventId, id: RecordId) -> Result<Option<Version>, TablesError> {
         if let Some(row) = self.here.get(&version) {
             let row = Arc::unwrap_or_clone(row.row());
-            return Ok(Some(Version { version, stored: row.stored, fact: row.fact, provenance: row.provenance }));
+            return Ok(row.fact.map(|fact| Version { version, stored: row.stored, fact, provenance: row.provenance }));
         }
         let shared = self.view.shared();
         let Some(sealed) = read::version(connection, version)? else {
@@ -103,6 +103,6 @@ impl<'v> History<'v> {
         };
         let body = shared.codec.open_body(version, id, sealed.previous, &sealed.body)?;
         let row = body.row(version, id, sealed.previous)?;
-        Ok(Some(Version { version, stored: row.stored, fact: row.fact, provenance: row.provenance }))
+        Ok(row.fact.map(|fact| Version { version, stored: row.stored, fact, provenance: row.provenance }))
     }
 }

@@ -29,7 +29,7 @@ impl ExportTable {
         let column = |column: &'static str| column.trim().split_once(' ').expect("invariant: a name and a type");
         let table =
             |source: Source| Self { name: source.name(), columns: source.columns().split(',').map(column).collect() };
-        Source::ALL.into_iter().map(table).collect()
+        Source::stored().map(table).collect()
     }
 }
 
@@ -44,7 +44,7 @@ impl TablesView {
         among: Option<&BTreeSet<RecordId>>,
         mut then: impl FnMut(usize, Vec<SqlValue>) -> bool,
     ) -> Result<(), SqlError> {
-        let wanted: BTreeSet<Source> = Source::ALL.into();
+        let wanted: BTreeSet<Source> = Source::stored().collect();
         let mut hand_over = |source: Source, values: Vec<Value>| {
             let table = Source::ALL.iter().position(|other| *other == source);
             let table = table.expect("invariant: all of them are there");

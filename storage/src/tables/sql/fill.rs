@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rusqlite::types::Value;
 use zyflow_machine::id::{EventId, RecordId};
-use zyflow_machine::record::{Block, Conflict, Kind, Priority, Record, TaskFields};
+use zyflow_machine::record::{Block, Conflict, Priority, Record, RowKind, TaskFields};
 use zyflow_machine::signature::Signature;
 use zyflow_machine::view::Stored;
 
@@ -66,8 +66,13 @@ impl<'a> Filler<'a> {
         if self.wants(Source::Versions) {
             self.versions()?;
         }
-        let below_projects =
-            self.wanted.iter().any(|source| !matches!(source, Source::Projects | Source::Points | Source::Versions));
+        if self.wants(Source::Queue) {
+            self.queue()?;
+        }
+        let below_projects = self
+            .wanted
+            .iter()
+            .any(|source| !matches!(source, Source::Projects | Source::Points | Source::Versions | Source::Queue));
         for (project, stored) in self.view.projects()? {
             let Some(Record::Project(record)) = &stored.record else { continue };
             if !self.sees(project) {
@@ -80,6 +85,26 @@ impl<'a> Filler<'a> {
             if below_projects {
                 self.project(project, &record.name)?;
             }
+        }
+        Ok(())
+    }
+
+    fn queue(&mut self) -> Result<(), SqlError> {
+        let scope = self.view.queue_scope(None, None, self.among)?;
+        for (row, rank) in self.view.queue(&scope.projects, |queue, view| queue.rows(&scope, view.now))?.iter().zip(1..)
+        {
+            let ticket = row.ticket.as_ref();
+            let values = vec![
+                id_of(row.task),
+                number(rank),
+                Value::Integer(row.reason.is_none().into()),
+                maybe(row.reason.as_deref()),
+                maybe(row.only_for.as_deref()),
+                text(&row.section),
+                maybe(ticket.map(|ticket| ticket.worker.as_str())),
+                maybe(ticket.map(|ticket| ticket.user.as_str())),
+            ];
+            self.row(Source::Queue, values)?;
         }
         Ok(())
     }
@@ -199,16 +224,16 @@ impl<'a> Filler<'a> {
     /// live, as comments and conflicts do, and what was deleted has versions.
     fn versions(&mut self) -> Result<(), SqlError> {
         if self.among.is_none() {
-            for kind in [Kind::Point, Kind::Retention, Kind::Restore, Kind::Principal] {
+            for kind in [RowKind::Point, RowKind::Retention, RowKind::Restore, RowKind::Principal] {
                 self.versions_of(kind, RecordId::ROOT)?;
             }
         }
-        for project in self.versions_of(Kind::Project, RecordId::ROOT)? {
-            for change in self.versions_of(Kind::Change, project)? {
-                self.versions_of(Kind::Conflict, change)?;
-                for block in self.versions_of(Kind::Block, change)? {
+        for project in self.versions_of(RowKind::Project, RecordId::ROOT)? {
+            for change in self.versions_of(RowKind::Change, project)? {
+                self.versions_of(RowKind::Conflict, change)?;
+                for block in self.versions_of(RowKind::Block, change)? {
                     // Whatever it is now, it may have been a task.
-                    self.versions_of(Kind::Comment, block)?;
+                    self.versions_of(RowKind::Comment, block)?;
                 }
             }
         }
@@ -216,9 +241,9 @@ impl<'a> Filler<'a> {
     }
 
     /// Every kept version of the records of that kind and parent, deleted ones included; gives the records.
-    fn versions_of(&mut self, kind: Kind, parent: RecordId) -> Result<Vec<RecordId>, SqlError> {
+    fn versions_of(&mut self, kind: RowKind, parent: RecordId) -> Result<Vec<RecordId>, SqlError> {
         let mut ids = self.view.family(kind, parent)?;
-        if kind == Kind::Project {
+        if kind == RowKind::Project {
             ids.retain(|id| self.sees(*id));
         }
         for id in ids.iter().copied() {

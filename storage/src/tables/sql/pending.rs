@@ -10,7 +10,7 @@ use rusqlite::Connection;
 use serde_json::Value;
 use zyflow_machine::command::{Anchor, BlockOp, BlockRef, Body, EditMode, NewBlock, TaskField};
 use zyflow_machine::id::RecordId;
-use zyflow_machine::record::{Block, KIND_TASK, Kind, Priority, Record, Status};
+use zyflow_machine::record::{Block, KIND_TASK, Priority, Record, RowKind, Status};
 use zyflow_machine::view::{Stored, View};
 
 use super::SqlError;
@@ -196,7 +196,7 @@ fn line(title: &str) -> Result<&str, SqlError> {
 
 /// Tasks behind the last one of a change, written as that one is.
 fn inserted(view: &TablesView, change: RecordId, tasks: &[Object]) -> Result<Vec<BlockOp>, SqlError> {
-    let stored = view.get(change)?.filter(|stored| stored.kind == Kind::Change && stored.record.is_some());
+    let stored = view.get(change)?.filter(|stored| stored.kind == RowKind::Change && stored.record.is_some());
     if stored.is_none() {
         return Err(SqlError::Refused(format!("change {change} isn't there at revision {}", view.revision())));
     }

@@ -17,10 +17,11 @@ pub(super) enum Source {
     Comments,
     Points,
     Versions,
+    Queue,
 }
 
 impl Source {
-    pub(super) const ALL: [Self; 8] = [
+    pub(super) const ALL: [Self; 9] = [
         Self::Projects,
         Self::Changes,
         Self::Blocks,
@@ -29,7 +30,13 @@ impl Source {
         Self::Comments,
         Self::Points,
         Self::Versions,
+        Self::Queue,
     ];
+
+    /// Exports leave out the queue, which is derived and depends on the clock.
+    pub(super) fn stored() -> impl Iterator<Item = Self> {
+        Self::ALL.into_iter().filter(|source| *source != Self::Queue)
+    }
 
     /// The documented name.
     pub(super) fn name(self) -> &'static str {
@@ -42,6 +49,7 @@ impl Source {
             Self::Comments => "comments",
             Self::Points => "points",
             Self::Versions => "versions",
+            Self::Queue => "queue",
         }
     }
 
@@ -67,6 +75,10 @@ impl Source {
             Self::Conflicts => {
                 "id TEXT, change TEXT, path TEXT, block TEXT, class TEXT, field TEXT, base TEXT, spec TEXT, \
                  runtime TEXT, author TEXT, settled_at INTEGER, settled_by TEXT, value TEXT, revision INTEGER"
+            }
+            Self::Queue => {
+                "task TEXT, rank INTEGER, ready INTEGER, reason TEXT, only_for TEXT, section TEXT, worker TEXT, \
+                 claimed_by TEXT"
             }
             Self::Comments => "id TEXT, task TEXT, author TEXT, time_ms INTEGER, text TEXT",
             Self::Points => {

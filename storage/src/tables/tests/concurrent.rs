@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::record::{Kind, Record};
+use zyflow_machine::record::{Record, RowKind};
 use zyflow_machine::view::View;
 
 use super::harness::{Node, edit, insert_first, note, populate};
@@ -24,9 +24,9 @@ fn check(view: &TablesView, change: RecordId, task: RecordId) {
     let noted = if revision % 2 == 1 { revision } else { revision - 1 };
     let expected = if noted < 3 { String::new() } else { noted.to_string() };
     assert_eq!(note_of(view, task), expected, "at {revision}");
-    let blocks = view.children(Kind::Block, change).unwrap();
+    let blocks = view.children(RowKind::Block, change).unwrap();
     assert_eq!(u64::try_from(blocks.len()).unwrap(), 4 + (revision - 2) / 2, "at {revision}");
-    let newest = view.next(Kind::Block, change, None).unwrap().unwrap().1;
+    let newest = view.next(RowKind::Block, change, None).unwrap().unwrap().1;
     if revision >= 4 {
         assert_eq!(newest.0.revision(), Revision(revision / 2 * 2), "at {revision}");
     }

@@ -10,7 +10,7 @@ use zyflow_crypto::{DataKey, KeyId, KeyRing, Lineage, LocalKey};
 use zyflow_machine::command::{Anchor, Author, Batch, BlockOp, Body, Command, EditMode, Forget, NewBlock, TaskField};
 use zyflow_machine::id::{ClusterTime, RecordId, RequestId, Revision};
 use zyflow_machine::outcome::Outcome;
-use zyflow_machine::record::{KIND_TASK, Kind};
+use zyflow_machine::record::{KIND_TASK, RowKind};
 use zyflow_machine::view::View;
 use zyflow_machine::{Digest, Machine, MapView};
 
@@ -132,7 +132,7 @@ pub(crate) fn batch(commands: Vec<Command>) -> EntryPayload {
 }
 
 pub(crate) fn command(request: Option<RequestId>, body: Body) -> Command {
-    Command { request, author: Author { name: "ann".to_owned(), clock_ms: 5 }, body }
+    Command { request, author: Author { name: "ann".to_owned(), clock_ms: 5 }, body, extension: None }
 }
 
 pub(crate) fn task_block(text: &str) -> NewBlock {
@@ -170,7 +170,7 @@ pub(crate) struct Model {
     machine: Machine,
     pub(crate) map: MapView,
     pub(crate) past: Vec<(Revision, MapView)>,
-    pub(crate) ids: Vec<(Kind, RecordId)>,
+    pub(crate) ids: Vec<(RowKind, RecordId)>,
 }
 
 impl Model {
@@ -204,7 +204,7 @@ impl Model {
         (self.machine.revision(), self.machine.digest())
     }
 
-    pub(crate) fn of_kind(&self, kind: Kind) -> Vec<RecordId> {
+    pub(crate) fn of_kind(&self, kind: RowKind) -> Vec<RecordId> {
         self.ids.iter().filter(|(known, _)| *known == kind).map(|(_, id)| *id).collect()
     }
 
@@ -234,7 +234,7 @@ impl Model {
         }
         let parents = self.ids.iter().map(|(_, id)| *id).chain([RecordId::ROOT]);
         for parent in parents {
-            for kind in Kind::ALL {
+            for kind in RowKind::ALL {
                 Self::assert_family_same((kind, parent), map, view, horizon);
             }
             // Twice: the second time from what was kept.
@@ -246,25 +246,31 @@ impl Model {
 
     fn assert_lists_same(parent: RecordId, map: &MapView, view: &TablesView) {
         let listed = |kind| match kind {
-            Kind::Project => view.projects(),
-            Kind::Point => view.points(),
-            Kind::Change => view.changes(parent),
-            Kind::Block => view.blocks(parent),
-            Kind::Conflict => view.conflicts(parent),
-            Kind::Comment => view.comments(parent),
-            Kind::Principal => view.principals(),
-            Kind::Retention | Kind::Restore => unreachable!("that is no list"),
+            RowKind::Project => view.projects(),
+            RowKind::Point => view.points(),
+            RowKind::Change => view.changes(parent),
+            RowKind::Block => view.blocks(parent),
+            RowKind::Conflict => view.conflicts(parent),
+            RowKind::Comment => view.comments(parent),
+            RowKind::Principal => view.principals(),
+            RowKind::Retention | RowKind::Restore | RowKind::Attachment => unreachable!("that is no list"),
         };
-        for kind in Kind::ALL.into_iter().filter(|kind| !matches!(kind, Kind::Retention | Kind::Restore)) {
-            let parent =
-                if matches!(kind, Kind::Project | Kind::Point | Kind::Principal) { RecordId::ROOT } else { parent };
+        for kind in RowKind::ALL
+            .into_iter()
+            .filter(|kind| !matches!(kind, RowKind::Retention | RowKind::Restore | RowKind::Attachment))
+        {
+            let parent = if matches!(kind, RowKind::Project | RowKind::Point | RowKind::Principal) {
+                RecordId::ROOT
+            } else {
+                parent
+            };
             let children = map.children(kind, parent).unwrap().into_iter();
             let expected: Vec<_> = children.map(|(_, id)| (id, map.get(id).unwrap().unwrap())).collect();
             assert_eq!(listed(kind).unwrap(), expected, "{kind:?} of {parent} at {}", view.revision());
         }
     }
 
-    fn assert_family_same((kind, parent): (Kind, RecordId), map: &MapView, view: &TablesView, horizon: Revision) {
+    fn assert_family_same((kind, parent): (RowKind, RecordId), map: &MapView, view: &TablesView, horizon: Revision) {
         assert_eq!(view.children(kind, parent).unwrap(), map.children(kind, parent).unwrap());
         let half = Revision(view.revision().0 / 2).max(horizon);
         assert_eq!(view.changed(kind, parent, half).unwrap(), map.changed(kind, parent, half).unwrap());

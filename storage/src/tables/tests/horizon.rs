@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use rusqlite::{Connection, OpenFlags};
 use zyflow_machine::command::{BlockOp, Body};
 use zyflow_machine::id::{ClusterTime, EventId, RecordId, Revision};
-use zyflow_machine::record::Kind;
+use zyflow_machine::record::RowKind;
 use zyflow_machine::view::View;
 
 use super::harness::{LINEAGE, Node, batch, command, edit, note, populate, ring, wait_until};
@@ -252,7 +252,7 @@ fn a_deletion_that_sqlite_has_not_heard_of_is_let_go_of_too() {
     compact(&mut node, 3, 1000);
     assert_eq!(node.tables().flush().unwrap(), Revision(2));
     let left: Vec<RecordId> =
-        node.view().children(Kind::Block, change).unwrap().into_iter().map(|(_, id)| id).collect();
+        node.view().children(RowKind::Block, change).unwrap().into_iter().map(|(_, id)| id).collect();
     assert_eq!(left, [tasks[0], tasks[2]]);
     assert_eq!(node.view().get(tasks[1]).unwrap(), None);
     node.run(Body::DeleteChange { change, base: Revision(4) });

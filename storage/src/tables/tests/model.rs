@@ -6,7 +6,7 @@ use zyflow_machine::command::{Anchor, BlockOp, Body, EditMode, Expected, Forget,
 use zyflow_machine::forget::Texts;
 use zyflow_machine::id::{ClusterTime, RecordId, RequestId, Revision, SessionId};
 use zyflow_machine::outcome::Outcome;
-use zyflow_machine::record::{ConflictClass, Kind, Record, Status};
+use zyflow_machine::record::{ConflictClass, Record, RowKind, Status};
 
 use super::harness::{Model, Node, batch, command, edit, note, task_block};
 use crate::tables::{EntryPayload, TablesError};
@@ -105,7 +105,7 @@ fn pick(ids: &[RecordId], index: Index) -> RecordId {
 }
 
 fn body(model: &Model, ask: &Ask) -> Body {
-    let (changes, blocks) = (model.of_kind(Kind::Change), model.of_kind(Kind::Block));
+    let (changes, blocks) = (model.of_kind(RowKind::Change), model.of_kind(RowKind::Block));
     let base = model.digest().0;
     let of_block = |block: RecordId| {
         let stored = model.map.history(block).last();
@@ -115,7 +115,7 @@ fn body(model: &Model, ask: &Ask) -> Body {
     match ask {
         Ask::Project(name) => Body::CreateProject { name: format!("project {name}"), files: Vec::new() },
         Ask::Change(project, path, count) => Body::CreateChange {
-            project: pick(&model.of_kind(Kind::Project), *project),
+            project: pick(&model.of_kind(RowKind::Project), *project),
             path: format!("{path}/tasks.md"),
             blocks: (0..*count).map(|at| task_block(&at.to_string())).collect(),
             ops: Vec::new(),
@@ -184,7 +184,7 @@ fn beside(model: &Model, ask: &Ask, changes: &[RecordId], blocks: &[RecordId]) -
         Ask::Point(name) => {
             Body::CreatePoint { name: format!("point {name}"), at: None, note: String::new(), is_automatic: false }
         }
-        Ask::RemovePoint(point) => Body::RemovePoint { point: pick(&model.of_kind(Kind::Point), *point) },
+        Ask::RemovePoint(point) => Body::RemovePoint { point: pick(&model.of_kind(RowKind::Point), *point) },
         Ask::Claim(task, holder) => Body::Claim {
             task: pick(blocks, *task),
             holder: format!("holder {holder}"),
@@ -219,7 +219,7 @@ fn seen_before(model: &Model, ask: &Ask, changes: &[RecordId], blocks: &[RecordI
         return Body::Edit { change, base: ago(age), mode: EditMode::Strict, ops, conflicts: Vec::new() };
     }
     if let Ask::Expecting(of, age, text) = ask {
-        let all: Vec<RecordId> = model.of_kind(Kind::Project).into_iter().chain(changes.iter().copied()).collect();
+        let all: Vec<RecordId> = model.of_kind(RowKind::Project).into_iter().chain(changes.iter().copied()).collect();
         let expected = vec![Expected { record: pick(&all, *of), revision: ago(age) }];
         let body = note(pick(blocks, *of), &format!("note {text}"));
         return Body::Expecting { expected, body: Box::new(body) };
@@ -268,10 +268,10 @@ impl Run {
                 self.apply(batch(commands.collect()))?;
             }
             Step::Rollback(scope, to) => {
-                let scopes = [Kind::Project, Kind::Change].map(|kind| self.model.of_kind(kind)).concat();
+                let scopes = [RowKind::Project, RowKind::Change].map(|kind| self.model.of_kind(kind)).concat();
                 let all = scopes.len();
                 let scope = match scopes.get(scope.index(all + 1)) {
-                    Some(id) if self.model.of_kind(Kind::Project).contains(id) => Scope::Project(*id),
+                    Some(id) if self.model.of_kind(RowKind::Project).contains(id) => Scope::Project(*id),
                     Some(id) => Scope::Change(*id),
                     None => Scope::All,
                 };
@@ -283,7 +283,7 @@ impl Run {
                 let newest = usize::try_from(self.model.digest().0.0).unwrap();
                 let to = Revision(u64::try_from(to.index(newest + 1)).unwrap());
                 // Points that were made would keep the history.
-                let points = self.model.of_kind(Kind::Point).into_iter().map(|point| Body::RemovePoint { point });
+                let points = self.model.of_kind(RowKind::Point).into_iter().map(|point| Body::RemovePoint { point });
                 let compact = Body::Compact { to, time: ClusterTime(1000) };
                 self.apply(batch(points.chain([compact]).map(|body| command(None, body)).collect()))?;
             }

@@ -48,7 +48,7 @@ fn all_before(node: &Node, rows_max: usize) -> Vec<Arc<Change>> {
 
 fn notes(changes: &[Arc<Change>]) -> Vec<(u64, RecordId)> {
     let rows = changes.iter().flat_map(|change| &change.rows);
-    let sets = rows.filter(|row| matches!(row.fact, Fact::TaskSet { .. }));
+    let sets = rows.filter(|row| matches!(row.fact, Some(Fact::TaskSet { .. })));
     sets.map(|row| (row.stored.version.revision().0, row.id)).collect()
 }
 

@@ -7,8 +7,10 @@ import { useAction, useStored } from '../hooks.js';
 import { t } from '../language.js';
 import { Empty, Field, Loaded, Problem, Select } from '../parts.js';
 import { go } from '../route.js';
-import { shortName, useTasks } from '../tasks.js';
+import { shortName, useReady, useTasks } from '../tasks.js';
 import { Columns } from './columns.js';
+
+const QUEUE = Object.entries({ '': t('All'), ready: t('Ready') });
 
 export function Board({ name, route, now, project, tasks, changes, mayWrite }) {
   const { q = '', change, assignee } = route;
@@ -17,8 +19,10 @@ export function Board({ name, route, now, project, tasks, changes, mayWrite }) {
   const narrowed = useTasks(isNarrowed ? { project, change } : {});
   const state = isNarrowed ? narrowed : tasks;
   const all = state.data?.items;
+  const ready = useReady({ project, change, tasks: all, now });
   const people = useMemo(() => [...new Set(all?.flatMap((task) => task.assignee ?? []))].sort().map((each) => [each, each]), [all]);
-  const shown = useMemo(() => all?.filter(matches(q, change, assignee)), [all, q, change, assignee]);
+  const matching = useMemo(() => all?.filter(matches(q, change, assignee)), [all, q, change, assignee]);
+  const shown = route.only === 'ready' ? matching?.filter((task) => ready?.has(task.id)) : matching;
   const paths = (changes.data ?? []).map(({ path }) => [path, shortName(path)]);
   return html`<div class="toolbar">
       <search class="fields">
@@ -30,6 +34,7 @@ export function Board({ name, route, now, project, tasks, changes, mayWrite }) {
           options=${[['', t('All')], ...people]}
           onChange=${(assignee) => go({ assignee })}
         />
+        <${Select} label=${t('Queue')} value=${route.only} options=${QUEUE} onChange=${(only) => go({ only })} />
       </search>
       ${mayWrite && paths.length > 0 && html`<${NewTask} ...${{ name, project, paths, change }} />`}
     </div>
@@ -41,7 +46,7 @@ export function Board({ name, route, now, project, tasks, changes, mayWrite }) {
               <code>zyflow checkout add FOLDER --project ${project}</code><//
             >`
           : html`${warning && html`<p class="warning">${t('Only the first {0} tasks were read. Choose a change to see its tasks.', items.length)}</p>`}
-              <${Columns} tasks=${shown} now=${now} mayMove=${mayWrite} />
+              <${Columns} tasks=${shown} ready=${ready} now=${now} mayMove=${mayWrite} />
               ${mayWrite && html`<p class="hint keys">${t('Drag a card, or press Shift and ← or → on it. Arrows go from card to card, / searches, 1 to 7 switch views.')}</p>`}`}<//
     >`;
 }

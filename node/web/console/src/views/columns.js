@@ -15,7 +15,7 @@ const CARD = 'application/x-zyflow-task';
 /** These have a column only while a task has them. */
 const RARE = ['cancelled', 'archived'];
 
-export function Columns({ tasks, now, mayMove }) {
+export function Columns({ tasks, ready, now, mayMove }) {
   const [error, setError] = useState();
   const [target, setTarget] = useState();
   // The card that was moved last stands first in its new column: at its place among thousands it would be out of sight.
@@ -80,7 +80,7 @@ export function Columns({ tasks, now, mayMove }) {
           >
             <h2>${STATUSES[status]} <span class="hint">${t('{0}', cards.length)}</span></h2>
             <${List} class="cards" items=${cards}
-              >${(task) => html`<${Card} key=${task.id} ...${{ task, now, mayMove }} onKeyDown=${(event) => press(event, task, column)} />`}<//
+              >${(task) => html`<${Card} key=${task.id} ...${{ task, ready, now, mayMove }} onKeyDown=${(event) => press(event, task, column)} />`}<//
             >
           </section>`,
       )}
@@ -93,7 +93,7 @@ function neighbour(element, step) {
   return next && (next.querySelector('.card') ?? neighbour(next, step));
 }
 
-function Card({ task, now, mayMove, onKeyDown }) {
+function Card({ task, ready, now, mayMove, onKeyDown }) {
   const { id, version, status, claim } = task;
   const drag = (event) => event.dataTransfer.setData(CARD, JSON.stringify({ id, version, status }));
   const holder = isOpen(task) && isClaimed(task, now) && claim.holder;
@@ -102,6 +102,7 @@ function Card({ task, now, mayMove, onKeyDown }) {
       <span class="hint">${text(shortName(task.change), 40)} ${text(task.number, 20)}</span>
       <span class="title">${text(task.title)}</span>
       <span class="tags">
+        ${ready?.has(id) && (status === 'todo' || (status === 'in-progress' && !holder)) && html`<span class="tag">${status === 'todo' ? t('Ready') : t('Abandoned')}</span>`}
         ${holder && html`<span class="tag working" title=${t('Claimed until {0}', when(claim.until))}>● ${text(holder, 40)}</span>`}
         ${task.assignee && task.assignee !== holder && html`<span class="tag person">${text(task.assignee, 40)}</span>`}
         ${task.priority && html`<span class="tag ${task.priority}">${PRIORITIES[task.priority]}</span>`}

@@ -33,6 +33,7 @@ export function Task({ name, route: { task: id, at }, now, project, mayWrite }) 
         html` <p class="hint">${text(task.change)} · ${task.id}${at && ` · ${t('Revision {0}', at)}`}</p>
           <h2>${text(task.number, 20)} ${text(task.title, TITLE_MAX)}</h2>
           ${task.title.length > TITLE_MAX && lines(task.title)} ${details.trim() && lines(details.trimEnd())}
+          ${task.status === 'todo' && task.reasons.map((reason) => html`<p class="hint">${t('Not ready')}: ${text(reason, 400)}</p>`)}
           <${Claim} ...${{ name, task, now, isEditable }} />
           <${Fields} ...${{ name, task, isEditable }} />
           <h3>${t('Comments')}</h3>

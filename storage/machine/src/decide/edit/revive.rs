@@ -13,7 +13,7 @@ use crate::decide::task::{check_transition, set_blockers};
 use crate::decide::{Decided, check_new_block, first_status};
 use crate::event::Fact;
 use crate::id::{RecordId, Revision};
-use crate::record::{Block, KIND_TASK, Kind, OrderKey, TaskFields};
+use crate::record::{Block, KIND_TASK, OrderKey, RowKind, TaskFields};
 use crate::scratch::Scratch;
 use crate::view::{Stored, View};
 use std::sync::Arc;
@@ -37,7 +37,7 @@ impl Edit<'_> {
         new: &NewBlock,
     ) -> Decided<(), V> {
         check_new_block(new)?;
-        let known = scratch.get(id)?.filter(|stored| stored.kind == Kind::Block && stored.parent == self.change);
+        let known = scratch.get(id)?.filter(|stored| stored.kind == RowKind::Block && stored.parent == self.change);
         if let Some(stored) = &known
             && stored.version.revision() > self.base
         {

@@ -34,3 +34,10 @@ pub fn meant<T>(all: impl IntoIterator<Item = T>, text: &str, path: impl Fn(&T) 
     }
     found
 }
+
+/// The part of a path that tells a change from others: `add-login` of `openspec/changes/add-login/tasks.md`.
+#[must_use]
+pub fn short(path: &str) -> &str {
+    let folder = path.strip_suffix("/tasks.md").unwrap_or(path);
+    folder.rsplit('/').next().unwrap_or(folder)
+}
