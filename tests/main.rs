@@ -9,6 +9,7 @@ mod delays;
 mod e2e;
 mod export;
 mod forget;
+mod git;
 mod handshakes;
 mod http_api;
 mod import;

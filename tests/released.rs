@@ -193,3 +193,15 @@ async fn a_program_against_the_released_library_compiles_and_works() -> anyhow::
     harness.cluster.stop().await?;
     Ok(())
 }
+
+#[tokio::test]
+async fn a_released_agent_is_told_to_upgrade_for_the_git_workflow() -> anyhow::Result<()> {
+    let Some(release) = Release::find(SECOND)? else { return Ok(()) };
+    let scenario = format!(
+        "ann$ zyflow init\n\
+         forge$ {} agent run >../log 2>&1 & trap \"kill $!\" EXIT; timeout 20 sh -c 'until zyflow agent status; do sleep 0.1; done'; \
+         fails upgrade zyflow checkout add . --project app; is_clean",
+        release.program("zyflow")?.display()
+    );
+    zyflow_tests::team::Team::new(1).await?.play(&scenario).await
+}

@@ -23,6 +23,8 @@ mod chaos;
 mod client;
 #[path = "sim/facts.rs"]
 mod facts;
+#[path = "sim/git.rs"]
+mod git;
 #[path = "sim/log.rs"]
 mod log;
 #[path = "sim/net.rs"]

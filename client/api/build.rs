@@ -5,7 +5,7 @@ use std::path::Path;
 
 use prost::Message;
 
-const PROTOS: [&str; 11] = [
+const PROTOS: [&str; 12] = [
     "proto/zyflow/v1/types.proto",
     "proto/zyflow/v1/propose.proto",
     "proto/zyflow/v1/queue.proto",
@@ -16,6 +16,7 @@ const PROTOS: [&str; 11] = [
     "proto/zyflow/v1/backup.proto",
     "proto/zyflow/v1/join.proto",
     "proto/zyflow/v1/auth.proto",
+    "proto/zyflow/v1/git.proto",
     "proto/zyflow/v1/sync.proto",
 ];
 
@@ -29,6 +30,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     builder
         .boxed(".zyflow.v1.ProposeRequest.extension")
         .boxed(".zyflow.v1.QueryRequest.query.queue")
+        .btree_map(".zyflow.v1.Trunk")
         .compile_fds(descriptors)?;
     Ok(())
 }

@@ -6,7 +6,7 @@
 //! | `versions` | register | each read has the newest value before its revision |
 //! | `linearizable` | register | there is an order that explains all answers, found without looking at revisions |
 //! | `serializable` | append | the same for transactions, by their dependencies ([`adya`]) |
-//! | `set`, `watch`, `claims`, `queue`, `bank`, `files`, `rights` | of that name | see their modules |
+//! | `set`, `watch`, `claims`, `queue`, `git`, `bank`, `files`, `rights` | of that name | see their modules |
 //! | `identity` | files | a task keeps its id and its note, whatever happens to its line |
 //! | `available` | all | answers come again soon after each fault; not asked where there was none |
 //! | `coverage` | all | there were operations of each kind, and faults that did something: without them nothing was shown |
@@ -21,6 +21,7 @@ mod bank;
 mod claims;
 mod coverage;
 mod files;
+mod git;
 mod identity;
 mod linearizable;
 mod operations;
@@ -104,10 +105,11 @@ pub fn check(entries: &[Entry]) -> Vec<Verdict> {
     if !register.is_empty() {
         verdicts.extend([versions::check(&register), linearizable::check(&register)]);
     }
-    let checkers: [(&str, Checker); 6] = [
+    let checkers: [(&str, Checker); 7] = [
         ("append", append::check),
         ("set", set::check),
         ("claims", claims::check),
+        ("git", git::check),
         ("queue", queue::check),
         ("bank", bank::check),
         ("rights", rights::check),

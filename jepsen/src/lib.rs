@@ -15,6 +15,7 @@ pub mod deployment;
 pub mod disk;
 pub mod edn;
 pub mod faults;
+pub mod git_model;
 pub mod history;
 pub mod http;
 pub mod place;

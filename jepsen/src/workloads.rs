@@ -11,6 +11,7 @@ mod append;
 mod bank;
 mod claims;
 mod files;
+mod git;
 mod queue;
 mod register;
 mod rights;
@@ -53,6 +54,8 @@ pub enum Workload {
     Rights,
     /// Fifty workers drain a plan. Runs only if it is named.
     Queue,
+    /// Checkouts advance a trunk and report branches. Runs only if it is named.
+    Git,
 }
 
 /// A workload that has begun.
@@ -81,6 +84,7 @@ impl Workload {
             Self::Files => "files",
             Self::Rights => "rights",
             Self::Queue => "queue",
+            Self::Git => "git",
         }
     }
 
@@ -89,7 +93,7 @@ impl Workload {
         match self {
             Self::Register => 6,
             Self::Append | Self::Set | Self::Bank | Self::Watch => 3,
-            Self::Claims | Self::Files | Self::Rights | Self::Queue => 2,
+            Self::Claims | Self::Files | Self::Rights | Self::Queue | Self::Git => 2,
         }
     }
 
@@ -109,7 +113,8 @@ impl Workload {
             | Self::Bank
             | Self::Files
             | Self::Rights
-            | Self::Queue => None,
+            | Self::Queue
+            | Self::Git => None,
         }
     }
 
@@ -127,6 +132,7 @@ impl Workload {
             Self::Claims => Box::pin(claims::start(scene)).await,
             Self::Bank => Box::pin(bank::start(scene)).await,
             Self::Files => Box::pin(files::start(scene)).await,
+            Self::Git => Box::pin(git::start(scene)).await,
             Self::Queue => Box::pin(queue::start(scene)).await,
             Self::Rights => Ok(rights::start(scene)),
         }

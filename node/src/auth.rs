@@ -122,7 +122,7 @@ impl Asker {
     }
 
     /// How they sign what they do.
-    fn signature(&self) -> String {
+    pub(crate) fn signature(&self) -> String {
         match &self.token {
             Some(token) if token.kind == TokenKind::Program => format!("{}'s token {:x}", self.name, token.number),
             Some(_) | None => self.name.clone(),

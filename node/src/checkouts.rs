@@ -8,6 +8,7 @@
 //! certificate bound is bound for where it lies: where its path has come to lead elsewhere, out of the roots, its engine doesn't start.
 
 pub mod cluster;
+pub(crate) mod git;
 pub(crate) mod recent_changes;
 pub mod roots;
 

@@ -3,6 +3,7 @@
 pub mod admin;
 pub mod auth;
 pub mod backup;
+pub mod checkouts;
 mod codec;
 mod export;
 pub mod join;

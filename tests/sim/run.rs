@@ -94,6 +94,9 @@ pub fn run(seed: u64, plant: Option<Plant>) -> anyhow::Result<Report> {
     let mut chaos = Chaos::new(rng.random(), machines.clone(), Arc::clone(&facts), CHAOS_BEGINS, latency_max);
     let (at_work, known) = (Arc::clone(&ledger), Arc::clone(&facts));
     let people = People::new(rng.random(), machines.clone(), at_work, known, plant.and_then(Plant::of_checkouts));
+    for name in ["git-1", "git-2"] {
+        sim.client(name, crate::git::run(rng.random(), machines.clone(), Arc::clone(&ledger), Arc::clone(&facts)));
+    }
     let run = Run { people: RefCell::new(people), machines, ledger, facts, plant };
     run.go(&mut sim, &mut chaos);
     Ok(run.report(sim.elapsed()))

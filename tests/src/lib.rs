@@ -12,6 +12,8 @@ pub mod people;
 pub mod plans;
 pub mod plenty;
 pub mod spare;
+pub mod team;
+pub mod twins;
 pub mod usage;
 
 use std::path::{Path, PathBuf};

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::runtime::Handle as Runtime;
 use tokio::sync::watch;
 use tokio::time::sleep;
+use zyflow_api::v1;
 use zyflow_checkout::{Cluster, ClusterDocument, ClusterError, Touched, Undone, spec_block};
 use zyflow_machine::Level;
 use zyflow_machine::command::{Author, Body, Command};
@@ -154,6 +155,22 @@ impl Cluster for AgentCluster {
 
     fn undone(&self) -> Result<Vec<Undone>, ClusterError> {
         Ok(self.following.link.mirror.undone())
+    }
+
+    fn uses_git(&self, _project: &str) -> Result<bool, ClusterError> {
+        Ok(self.following.link.mirror.is_git())
+    }
+
+    async fn git(&self, request: v1::GitRequest, _author: &str) -> Result<v1::GitResponse, ClusterError> {
+        let client = self.client()?;
+        let call = self.runtime.spawn(async move { client.git(request, PROPOSE_TIMEOUT).await });
+        call.await.map_err(|error| ClusterError::Unavailable(error.to_string()))?.map_err(|error| {
+            if [Code::Invalid, Code::Denied].contains(&error.code()) {
+                ClusterError::Refused(error.to_string())
+            } else {
+                unavailable(&error)
+            }
+        })
     }
 
     fn level(&self) -> Level {

@@ -173,7 +173,7 @@ impl Link {
         let address = client.address(node);
         let (questions, taken) = mpsc::channel(4);
         let gone = || ClientError::Unreachable { address: address.to_owned(), reason: format!("{address} has ended") };
-        let begin = Begin { project: self.project.clone(), known: self.mirror.has() };
+        let begin = Begin { project: self.project.clone(), known: self.mirror.has(), knows_git: true };
         let ask = |item| FollowRequest { item: Some(item) };
         questions.send(ask(Asked::Begin(begin))).await.map_err(|_| gone())?;
         let mut node = SyncClient::new(client.channel(node, 0)).max_decoding_message_size(MESSAGE_BYTES_MAX);

@@ -17,6 +17,7 @@ mod breakers;
 mod cluster;
 mod follow;
 mod followed;
+mod heartbeat;
 mod local;
 mod mirror;
 pub mod service;
@@ -232,6 +233,7 @@ pub async fn run(places: Places, stop: CancellationToken) -> Result<(), AgentErr
     let served = served.map_err(failed(&places.socket))?;
     tokio::select! {
         () = stop.cancelled() => {}
+        () = heartbeat::run(&checkouts, &way) => {}
         () = keep_certificate(&places.profile, &way) => {}
     }
     served.await;

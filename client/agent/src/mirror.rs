@@ -33,6 +33,7 @@ pub(super) struct Mirror {
 struct State {
     lineage: String,
     level: Option<Level>,
+    is_git: bool,
     undone: Vec<Undone>,
     /// Everything before it isn't known to have been looked at: the revision of the last whole state.
     loaded: Revision,
@@ -135,6 +136,10 @@ impl Mirror {
         state.id.map(|_| state.lineage.clone())
     }
 
+    pub(super) fn is_git(&self) -> bool {
+        self.read().is_git
+    }
+
     pub(super) fn level(&self) -> Option<Level> {
         self.read().level
     }
@@ -207,11 +212,18 @@ impl State {
             for part in parts {
                 self.add(part, revision);
             }
-            (self.level, self.undone) = (level, undone);
+            (self.level, self.undone, self.is_git) = (level, undone, begin.is_git);
             return Ok(());
         }
-        let mut whole =
-            Self { lineage: begin.lineage, level, undone, loaded: revision, id: Some(id), ..Self::default() };
+        let mut whole = Self {
+            lineage: begin.lineage,
+            level,
+            is_git: begin.is_git,
+            undone,
+            loaded: revision,
+            id: Some(id),
+            ..Self::default()
+        };
         for part in parts {
             whole.add(part, revision);
         }
@@ -325,7 +337,14 @@ mod tests {
     }
 
     fn begin(whole: bool) -> Item {
-        Item::Begin(Begin { whole, lineage: "l".to_owned(), project: id(0, 1), level: 4, undone: Vec::new() })
+        Item::Begin(Begin {
+            whole,
+            lineage: "l".to_owned(),
+            project: id(0, 1),
+            level: 4,
+            is_git: false,
+            undone: Vec::new(),
+        })
     }
 
     fn change(path: &str, deleted: bool) -> Change {

@@ -8,6 +8,7 @@ use std::future::Future;
 
 use tokio::sync::watch;
 use tokio::time::Instant;
+use zyflow_api::v1;
 use zyflow_machine::Level;
 use zyflow_machine::command::Body;
 use zyflow_machine::forget::Texts;
@@ -96,6 +97,26 @@ pub trait Cluster: Send + Sync + 'static {
         Ok(Vec::new())
     }
 
+    /// Whether the project has the git workflow.
+    ///
+    /// # Errors
+    /// When the local state can't be read.
+    fn uses_git(&self, _project: &str) -> Result<bool, ClusterError> {
+        Ok(false)
+    }
+
+    /// Runs an operation of the git workflow.
+    ///
+    /// # Errors
+    /// If the cluster refuses it or doesn't answer.
+    fn git(
+        &self,
+        _request: v1::GitRequest,
+        _author: &str,
+    ) -> impl Future<Output = Result<v1::GitResponse, ClusterError>> + Send {
+        std::future::ready(Err(ClusterError::Refused("the project doesn't use the git workflow".to_owned())))
+    }
+
     /// The level that the cluster has got to, as far as was applied here. The default knows only the first.
     fn level(&self) -> Level {
         Level::FIRST
@@ -169,4 +190,7 @@ pub enum ClusterError {
     /// The revision that was asked for lies behind the horizon, or was undone by a restore.
     #[error("{0}")]
     NotKept(String),
+    /// The request is invalid or not permitted.
+    #[error("{0}")]
+    Refused(String),
 }

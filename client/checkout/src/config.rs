@@ -76,6 +76,10 @@ pub struct Timing {
     pub deletion_grace: Duration,
     /// A text that is in git's index and not in HEAD is believed after this: git moves HEAD last, and it may be half way through a pull.
     pub git_hold: Duration,
+    /// A file that git has reverted is not written for this long, as a commit hook may restore it.
+    pub hook_hold: Duration,
+    /// A file with stashed edits is not written until the stash is gone, or this old.
+    pub stash_hold: Duration,
     /// Everything is looked at this often, hints or not.
     pub rescan: Duration,
     /// The same where there are no hints.
@@ -95,6 +99,8 @@ impl Default for Timing {
             writer_hold: Duration::from_secs(30),
             deletion_grace: Duration::from_secs(10),
             git_hold: Duration::from_secs(3),
+            hook_hold: Duration::from_mins(2),
+            stash_hold: Duration::from_hours(24),
             rescan: Duration::from_mins(1),
             poll: Duration::from_secs(1),
             keep: Duration::from_secs(30),

@@ -33,6 +33,7 @@ use crate::cluster::Cluster;
 use crate::config::Config;
 pub use crate::error::Error;
 use crate::plan::Take;
+use crate::repo::{self, Driver, LiveFiles};
 use crate::status::CheckoutStatus;
 use crate::sync::Wishes;
 use pulse::Pulse;
@@ -45,6 +46,7 @@ pub struct Checkout<C> {
     wishes: watch::Receiver<Wishes>,
     status: watch::Sender<CheckoutStatus>,
     pulse: Pulse,
+    only: Option<Arc<LiveFiles>>,
     seams: Seams,
 }
 
@@ -137,7 +139,7 @@ impl<C> Clone for Checkout<C> {
     fn clone(&self) -> Self {
         let (config, cluster) = (self.config.clone(), Arc::clone(&self.cluster));
         let (wishes, status, seams) = (self.wishes.clone(), self.status.clone(), self.seams.clone());
-        Self { config, cluster, wishes, status, pulse: self.pulse.clone(), seams }
+        Self { config, cluster, wishes, status, pulse: self.pulse.clone(), only: self.only.clone(), seams }
     }
 }
 
@@ -150,7 +152,10 @@ impl<C: Cluster> Checkout<C> {
             CheckoutStatus { root: config.root.clone(), project: config.project.clone(), ..CheckoutStatus::default() };
         let (status, status_rx) = watch::channel(status);
         let handle = Handle { wishes: wishes_tx, status: status_rx, pulse: Pulse::default() };
-        (Self { config, cluster, wishes, status, pulse: handle.pulse.clone(), seams: Seams::default() }, handle)
+        (
+            Self { config, cluster, wishes, status, pulse: handle.pulse.clone(), only: None, seams: Seams::default() },
+            handle,
+        )
     }
 
     /// Runs until `shutdown`, or until something is wrong that waiting doesn't mend. Dropping the future stops the thread as well.
@@ -176,9 +181,31 @@ impl<C: Cluster> Checkout<C> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime =
             runtime.map_err(|error| Error::Thread { root: self.config.root.clone(), reason: error.to_string() })?;
-        runtime.block_on(self.pulse.watch(async {
-            let mut engine = Engine::open(self.config, self.cluster, self.wishes, self.status, self.seams)?;
-            engine.run(stop).await
-        }))
+        runtime.block_on(self.pulse.watch(self.follow_workflow(stop)))
+    }
+
+    /// The same checkout as a part of one in the git workflow.
+    pub(crate) fn restricted(self, only: LiveFiles, wishes: watch::Receiver<Wishes>) -> Self {
+        Self { only: Some(Arc::new(only)), wishes, ..self }
+    }
+
+    async fn follow_workflow(&self, stop: &CancellationToken) -> Result<(), Error> {
+        if self.only.is_some() {
+            return Engine::open(self.clone())?.run(stop, || true).await;
+        }
+        let (root, uses_git) = (&self.config.root, || self.cluster.uses_git(&self.config.project));
+        let _claim = claim::Claim::new(root)?;
+        while !stop.is_cancelled() {
+            if uses_git().map_err(|source| Error::Cluster { root: root.clone(), source })? {
+                let Self { config, cluster, wishes, status, .. } = self.clone();
+                stop.run_until_cancelled(Box::pin(Driver::new(config, cluster, wishes, status).run()))
+                    .await
+                    .transpose()?;
+            } else {
+                repo::forget(root);
+                Engine::open(self.clone())?.run(stop, || !uses_git().unwrap_or(false)).await?;
+            }
+        }
+        Ok(())
     }
 }

@@ -10,7 +10,7 @@
 //! functions, which decide: [`missing`] about files that are gone, [`source`] about texts that came while git was at work. Where git
 //! gives no answer there is a [`GitError`], which is never taken for "no".
 
-mod ask;
+pub(crate) mod ask;
 pub mod missing;
 pub mod output;
 mod questions;
@@ -69,9 +69,9 @@ const TABLES: &str = "reftable";
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Place {
     /// Where `HEAD` and `index` of this work tree are.
-    dir: PathBuf,
+    pub(crate) dir: PathBuf,
     /// Where refs and objects are: `dir` itself but for worktrees.
-    common: PathBuf,
+    pub(crate) common: PathBuf,
 }
 
 /// What git leaves behind when it does something: another one of these means that it did.
@@ -136,6 +136,11 @@ impl Place {
         let below = root.ancestors().take_while(|folder| *folder != top);
         let is_beyond = below.filter_map(device).any(|own| device(top).is_some_and(|its| its != own));
         (!is_beyond || crosses_file_systems()).then_some(place)
+    }
+
+    /// The same place without links and `..`.
+    pub(crate) fn canonical(&self) -> Option<Self> {
+        Some(Self { dir: self.dir.canonicalize().ok()?, common: self.common.canonicalize().ok()? })
     }
 
     fn at(dot_git: &Path) -> Option<Self> {

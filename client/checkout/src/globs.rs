@@ -13,8 +13,9 @@ const SKIPPED_FOLDERS: [&str; 5] = [".git", ".hg", ".svn", ".jj", "node_modules"
 /// A project's globs, compiled.
 #[derive(Debug, Default)]
 pub struct Globs {
-    globs: Vec<Vec<Part>>,
+    patterns: Vec<Vec<Part>>,
     refused: Vec<(String, String)>,
+    pub(crate) only: Option<std::sync::Arc<crate::repo::LiveFiles>>,
 }
 
 #[derive(Debug)]
@@ -42,7 +43,7 @@ impl Globs {
         let mut compiled = Self::default();
         for glob in globs {
             match compile(glob, ignores_case) {
-                Ok(parts) => compiled.globs.push(parts),
+                Ok(parts) => compiled.patterns.push(parts),
                 Err(reason) => compiled.refused.push((glob.clone(), reason)),
             }
         }
@@ -61,7 +62,9 @@ impl Globs {
         let parts: Vec<&str> = path.as_str().split('/').collect();
         let folders = &parts[..parts.len() - 1];
         !folders.iter().any(|part| SKIPPED_FOLDERS.contains(part))
-            && self.globs.iter().any(|glob| is_match(glob, &parts))
+            && self.patterns.iter().any(|glob| is_match(glob, &parts))
+            && self.only.as_ref().is_none_or(|only| only.contains(path.as_str()))
+            && !path.as_str().starts_with(crate::repo::COPIES)
     }
 
     /// Whether a folder (`/`-separated, empty for the root) may hold synced files, itself or below.
@@ -72,7 +75,8 @@ impl Globs {
         }
         let parts: Vec<&str> = folder.split('/').collect();
         !parts.iter().any(|part| SKIPPED_FOLDERS.contains(part) || part.starts_with(TEMPORARY_PREFIX))
-            && self.globs.iter().any(|glob| is_prefix(glob, &parts))
+            && self.patterns.iter().any(|glob| is_prefix(glob, &parts))
+            && !folder.ends_with(crate::repo::COPIES)
     }
 }
 

@@ -1,6 +1,8 @@
 //! A working copy on disk: keeps the synced files of one folder in agreement with the cluster, and never loses a byte that a user
 //! wrote. Used by the node and by the light agent alike.
 //!
+//! [`repo`] is the `git` workflow. The rest is the `live` workflow.
+//!
 //! Read it in this order. [`plan`] is the heart, a pure function: which text did the writer start from, what did they change, what
 //! follows. [`fields`] adds what the change of a text means for runtime fields. [`base`] is what it builds on and what survives a restart. [`scan`] looks, [`mod@write`] replaces, [`git`] says when to keep
 //! still, [`watch`] hints when to look. [`engine`] runs them: one thread per checkout, one small state machine per file. Outside
@@ -42,6 +44,7 @@ pub mod globs;
 mod path;
 pub mod plan;
 mod platform;
+pub mod repo;
 pub mod scan;
 mod status;
 mod sync;
@@ -66,4 +69,4 @@ pub use plan::Take;
 pub use status::{CheckoutStatus, FileState, FileStatus, Offline};
 #[cfg(feature = "simulation")]
 pub use sync::model::team;
-pub use text::{KnownText, block_op, spec_block};
+pub use text::{KnownText, block_op, new_block, new_conflict, spec_block, strategies};

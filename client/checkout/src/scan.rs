@@ -271,6 +271,10 @@ fn sort_entries(
     pending: &mut Vec<String>,
     walk: &mut Walk,
 ) {
+    // A nested worktree is ignored too, but its files belong to its branch.
+    if globs.only.is_some() && !folder.is_empty() && entries.iter().any(|entry| entry.name == ".git") {
+        return;
+    }
     for Entry { name, is_utf8, is_folder } in entries.into_iter().rev() {
         let path = if folder.is_empty() { name.clone() } else { format!("{folder}/{name}") };
         if !is_utf8 {

@@ -20,6 +20,8 @@ pub struct CheckoutStatus {
     pub root: PathBuf,
     /// The project it is bound to.
     pub project: String,
+    /// It follows the git workflow.
+    pub is_git: bool,
     /// Everything was looked at at least once.
     pub is_ready: bool,
     /// Why nothing is read or written at the moment, if so.
@@ -67,7 +69,7 @@ pub struct Offline {
 }
 
 /// One file of a checkout.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FileStatus {
     /// Path within the checkout.
     pub path: String,

@@ -20,6 +20,7 @@ mod gate;
 mod gone;
 mod half;
 mod head;
+mod hidden;
 pub(crate) mod host;
 mod keep;
 mod letter_case;
@@ -42,6 +43,7 @@ mod searched;
 mod sides;
 mod taken;
 mod undone;
+mod untouched;
 mod walks;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -170,7 +172,10 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             is_bound: false,
             asked: BTreeSet::new(),
         });
-        let loaded = memory.load().map_err(in_memory)?;
+        let mut loaded = memory.load().map_err(in_memory)?;
+        if let Some(only) = host.only() {
+            loaded.records.retain(|_, record| only.contains(&record.path));
+        }
         let in_root = |source| Error::Root { root: root.clone(), source };
         let folder = disk.identity().map_err(in_root)?;
         let ignores_case = disk.ignores_case().map_err(in_root)?;
@@ -456,6 +461,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             notes,
             offline: self.flights.offline.clone(),
             dirtied: self.dirt.paths.iter().map(|path| path.as_str().to_owned()).collect(),
+            is_git: false,
             applied: self.news.looked_at,
             rescans: self.done_wishes.rescans,
             asked: self.wishes.rescans,

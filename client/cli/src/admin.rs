@@ -16,6 +16,7 @@ use super::context::Context;
 use super::quorum::{Statuses, availability, leader};
 use super::render::wording::count;
 use super::report::{Output, Report};
+use crate::checkout::health;
 
 /// More revisions than this between a node's memory and its SQLite, and `doctor` says so: a second of heavy writing.
 const LAG_REVISIONS_MAX: u64 = 20_000;
@@ -181,9 +182,18 @@ fn how_they_run(all: &[v1::Checkout], unknown: &[String]) -> Result<String, Stri
     if !stopped.is_empty() {
         return Err(format!("{}{unknown}", stopped.join("; ")));
     }
-    let running =
-        if unknown.is_empty() { format!("all checkouts run ({})", all.len()) } else { format!("{} run", all.len()) };
-    Ok(format!("{running}{unknown}; files that aren't in sync at the moment: {unsynced}"))
+    let active = all.iter().filter(|found| health::obstacle(found).is_none()).count();
+    let running = if unknown.is_empty() && active == all.len() {
+        format!("all checkouts run ({active})")
+    } else {
+        format!("{active} run")
+    };
+    let mut parts = vec![format!("{running}{unknown}; files that aren't in sync at the moment: {unsynced}")];
+    parts.extend(
+        all.iter()
+            .flat_map(|found| health::remarks(found).into_iter().map(|remark| format!("{}: {remark}", found.path))),
+    );
+    Ok(parts.join("; "))
 }
 
 /// The role that everybody with a certificate has in all projects, by what the cluster says of the group `clients`.

@@ -31,6 +31,8 @@ pub(super) enum AgentCommand {
     Start,
     /// Show whether the agent runs, which files aren't synced yet, and which nodes have failed it.
     Status,
+    /// List everyone's agents, with last contact and backlog. For administrators.
+    List,
     /// Have the agent call the nodes again at once, after these have kept failing.
     ResetBreakers,
     /// Stop the agent until `zyflow agent start`. Your files stay as they are.
@@ -51,6 +53,7 @@ pub(super) struct RunArgs {
 pub(super) async fn run(context: &Context, command: AgentCommand) -> Result<Report, Failure> {
     match command {
         AgentCommand::Start => start(context).await,
+        AgentCommand::List => crate::checkout::health::workstations(context).await,
         AgentCommand::Status => status(context).await,
         AgentCommand::ResetBreakers => reset_breakers(context).await,
         AgentCommand::Stop => stop(context).await,

@@ -25,6 +25,8 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
+    /// Start syncing a folder: finds its task files, creates or picks the project, and starts the agent.
+    Init(crate::init::InitArgs),
     /// Run a cluster on this machine to try ZyFlow, with demo checkouts or a folder of your own, until Ctrl-C.
     Dev(dev::DevArgs),
     /// Run a demo cluster on this machine until Ctrl-C, or a scripted test of it with --once.
@@ -72,6 +74,16 @@ pub(super) enum Command {
     /// Show, edit and claim tasks. TASK is an id from `zyflow task list`, or CHANGE#1.2 for task 1.2 of a change.
     #[command(subcommand)]
     Task(TaskCommand),
+    /// List who is working on what: tasks that are finished or drafted on a branch, and not merged.
+    Branches(crate::git::BranchesArgs),
+    /// Write edits from the console, HTTP, SQL or a rollback into this worktree, to commit them.
+    Apply(crate::git::ApplyArgs),
+    /// Show or reset the trunk of a project with the git workflow.
+    #[command(subcommand)]
+    Trunk(crate::git::TrunkCommand),
+    /// Let git merge ticks on neighbouring lines without a conflict.
+    #[command(subcommand)]
+    MergeDriver(crate::merge_driver::MergeDriverCommand),
     /// Import tasks from beads, Backlog.md, GitHub issues or ZyFlow until 0.6; a repeated import changes nothing.
     Import(import::ImportArgs),
     /// Print the text of a change; check and merge task files.

@@ -3,6 +3,7 @@
 //! `list` and `status` ask the agent of this machine and every endpoint of the profile, `add` the agent, else the node that runs here, and the
 //! others whoever has the folder. `--node` names one node.
 
+pub(crate) mod health;
 mod mode;
 
 use std::fmt;
@@ -312,6 +313,13 @@ async fn add(context: &Context, client: &Client, args: AddArgs) -> Result<Report
             found.path
         );
     }
+    if found.is_git {
+        for remark in health::remarks(&found) {
+            crate::context::warn(&remark);
+        }
+    } else {
+        Box::pin(health::warn_about_tracked_files(context, &found)).await?;
+    }
     let item = checkout(&node, &found);
     if let Some(reason) = &found.stopped {
         let message = format!("{} was added, but isn't synced: {reason}", found.path);
@@ -461,6 +469,9 @@ async fn status(context: &Context, client: &Client, path: Option<PathBuf>) -> Re
         for item in &answer.checkouts {
             if let Some(found) = item.checkout.as_ref().filter(|found| is_asked(found)) {
                 tell_progress(found);
+                for remark in health::obstacle(found).iter().chain(&found.notes) {
+                    context.remark(&format!("{}: {remark}", found.path));
+                }
                 items.extend(item.files.iter().map(|file| checkout_file(node, found, file)));
             }
         }
@@ -472,11 +483,9 @@ async fn status(context: &Context, client: &Client, path: Option<PathBuf>) -> Re
 /// Tells somebody at a terminal how many files of a checkout are in agreement, where not all are.
 fn tell_progress(found: &v1::Checkout) {
     let (synced, all) = (found.synced, found.synced + found.unsynced + found.parked);
-    if std::io::stderr().is_terminal() && (synced < all || found.paused.is_some()) {
-        let reason = found.paused.as_ref().map(|reason| format!("; {reason}")).unwrap_or_default();
+    if std::io::stderr().is_terminal() && synced < all {
         // A courtesy: a closed stderr changes nothing.
-        let _ =
-            writeln!(std::io::stderr(), "{}: {synced} of {all} files are in sync with the cluster{reason}", found.path);
+        let _ = writeln!(std::io::stderr(), "{}: {synced} of {all} files are in sync with the cluster", found.path);
     }
 }
 
@@ -567,6 +576,7 @@ fn checkout(node: &Keeper, found: &v1::Checkout) -> Value {
         "node": node.shown(),
         "path": found.path,
         "project": found.project,
+        "workflow": if found.is_git { "git" } else { "live" },
         "write": write,
         "paused": found.paused,
         "synced": found.synced,

@@ -24,12 +24,15 @@ mod demo;
 mod dev;
 mod diff;
 mod forget;
+mod git;
 mod import;
+mod init;
 mod invite;
 mod join;
 mod key;
 mod log;
 mod mcp;
+mod merge_driver;
 mod own_files;
 mod present;
 mod quorum;
@@ -126,6 +129,11 @@ async fn command(context: &Context, command: Command) -> Result<Report, Failure>
     match command {
         Command::Dev(args) => dev::run(context, args).await,
         Command::Demo(args) => demo::run(context, args).await,
+        Command::Init(args) => Box::pin(init::run(context, args)).await,
+        Command::Branches(args) => git::branches(context, args).await,
+        Command::Apply(args) => git::apply(context, args).await,
+        Command::Trunk(command) => git::trunk(context, command).await,
+        Command::MergeDriver(command) => merge_driver::run(context, command).await,
         Command::Status => admin::status(context).await,
         Command::Doctor => admin::doctor(context).await,
         Command::Console => console::link(context).await,

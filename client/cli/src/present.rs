@@ -65,6 +65,9 @@ pub(crate) async fn run_as<A>(
 #[expect(clippy::wildcard_enum_match_arm, reason = "the others are not shown as tables")]
 fn columns(data: &Data) -> &'static [&'static str] {
     match data {
+        Data::Tasks(tasks) if tasks.iter().any(|task| task.unmerged.is_some()) => {
+            &["id", "number", "status", "assignee", "priority", "change", "title", "unmerged"]
+        }
         Data::Tasks(_) => &["id", "number", "status", "assignee", "priority", "change", "title"],
         Data::Updated(_) => &["id", "task", "title", "revision"],
         Data::History(_) => &["event", "time", "author", "from", "what", "changed"],

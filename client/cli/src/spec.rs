@@ -206,7 +206,7 @@ fn standing(conflict: &zyflow_spec::Conflict<usize>) -> &'static str {
     if conflict.ours.is_none() { "theirs" } else { "ours" }
 }
 
-fn decoded(path: &Path) -> Result<(String, Encoding), Failure> {
+pub(crate) fn decoded(path: &Path) -> Result<(String, Encoding), Failure> {
     let unreadable = |error: DecodeError| Failure::new(Code::Check, format!("{}: {error}", path.display()));
     if let Some(bytes) = oversize(path)? {
         return Err(unreadable(DecodeError::TooLarge { bytes, limit: FILE_BYTES_MAX }));
@@ -219,7 +219,7 @@ fn read(path: &Path) -> Result<Vec<u8>, Failure> {
 }
 
 /// Puts other contents in a file's place, all or nothing; its mode stays.
-fn replace(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
+pub(crate) fn replace(path: &Path, bytes: &[u8]) -> Result<(), Failure> {
     let written = || {
         // Through a link to what it points at: the link stays.
         let target = std::fs::canonicalize(path)?;

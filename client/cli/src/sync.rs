@@ -12,6 +12,7 @@ use zyflow_commands::policy::option;
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_ops::coordinator::consistency::{self, Fix, Inconsistency, Kind};
 use zyflow_ops::coordinator::sync::{self, Direction};
+use zyflow_ops::git::Workflow;
 use zyflow_ops::queue;
 use zyflow_ops::resolve::{self, FoundChange, Scope};
 use zyflow_sdk::{Client, Code, Failure};
@@ -91,7 +92,7 @@ async fn run(
     direction: Direction,
     is_dry: bool,
 ) -> Result<(sync::Plan, Revision), Failure> {
-    let change = resolve::Text::read(client, context.read_now(), Some(&found.project), &found.path).await?;
+    let change = comparable(context, client, found).await?;
     let plan = sync::plan(&change.text, direction);
     if plan.ops.is_empty() || is_dry {
         return Ok((plan, change.revision));
@@ -187,9 +188,19 @@ fn in_words(mut items: Vec<Value>) -> Vec<Value> {
     items
 }
 
+/// Reads a change, without the statuses that its workflow keeps out of files.
+async fn comparable(context: &Context, client: &Client, found: &FoundChange) -> Result<resolve::Text, Failure> {
+    let mut file = resolve::Text::read(client, context.read_now(), Some(&found.project), &found.path).await?;
+    let caller = zyflow_ops::Caller::new(client.clone(), String::new(), context.read_now());
+    if Workflow::of(&caller, &found.project).await? == Workflow::Git {
+        file.text.hide_unmerged_statuses();
+    }
+    Ok(file)
+}
+
 /// The report on one change; whether blockers in other changes are gone is asked of the cluster.
 async fn report(context: &Context, client: &Client, found: &FoundChange) -> Result<Vec<Inconsistency>, Failure> {
-    let change = resolve::Text::read(client, context.read_now(), Some(&found.project), &found.path).await?.text;
+    let change = comparable(context, client, found).await?.text;
     let own: BTreeSet<RecordId> = change.blocks.iter().map(|part| part.row.id).collect();
     let named: BTreeSet<RecordId> = change.tasks().flat_map(|(_, _, task)| task.blocked_by.value.clone()).collect();
     let mut gone = BTreeSet::new();
@@ -233,7 +244,14 @@ async fn checkouts(context: &Context, client: &Client, project: Option<&str>) ->
             if project.is_some_and(|project| project != checkout.project) {
                 continue;
             }
-            for file in item.files.iter().filter(|file| file.state() != v1::FileState::Synced) {
+            checkout.notes.iter().for_each(|note| context.remark(&format!("{}: {note}", checkout.path)));
+            let obstacle = super::checkout::health::obstacle(&checkout)
+                .map(|reason| v1::CheckoutFile { reason, ..Default::default() });
+            let waiting = item
+                .files
+                .iter()
+                .filter(|file| file.state() != v1::FileState::Synced && checkout.paused.as_ref() != Some(&file.reason));
+            for file in obstacle.iter().chain(waiting) {
                 items.push(json!({
                     "kind": Kind::VersionMismatch,
                     "change": file.path,

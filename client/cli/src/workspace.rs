@@ -58,6 +58,9 @@ pub(crate) async fn with_project(caller: &Caller) -> Option<Workspace> {
 
 /// The project of the checkout that contains the current folder, or that contains its main worktree.
 async fn project(caller: &Caller) -> Option<String> {
+    if let Some(project) = zyflow_ops::git::local_project(caller) {
+        return Some(project);
+    }
     let folder = caller.workspace.as_ref()?.folder.canonicalize().ok()?;
     let folders = [in_main_worktree(&folder), Some(folder)];
     let is_here = |root: &Path| folders.iter().flatten().any(|folder| folder.starts_with(root));

@@ -2,6 +2,7 @@
 
 use clap::Subcommand;
 use serde_json::json;
+use zyflow_ops::git::{self, Workflow};
 use zyflow_ops::project::DEFAULT_FILES;
 use zyflow_ops::{Caller, Result, project, resolve};
 
@@ -26,6 +27,23 @@ pub enum ProjectCommand {
         /// Glob for the files of a checkout that are synced; may be repeated.
         #[arg(long = "files", value_name = "GLOB", default_values = DEFAULT_FILES)]
         files: Vec<String>,
+        /// How files and the cluster are kept in agreement.
+        #[arg(long, value_enum, default_value_t)]
+        workflow: Workflow,
+    },
+    /// Change a project's workflow or trunk branch; first creates a rollback point.
+    Set {
+        /// Name of the project.
+        name: String,
+        /// How files and the cluster are kept in agreement.
+        #[arg(long, value_enum, required_unless_present = "trunk")]
+        workflow: Option<Workflow>,
+        /// The branch on which a tick counts as done, instead of the remote's default branch.
+        #[arg(long, value_name = "BRANCH")]
+        trunk: Option<String>,
+        /// Only show what would change.
+        #[arg(long)]
+        dry_run: bool,
     },
 }
 
@@ -36,13 +54,17 @@ pub async fn run(caller: &Caller, command: ProjectCommand) -> Result<Reply> {
         ProjectCommand::List => Reply::read(project::list(caller).await?, Data::Projects),
         ProjectCommand::Show { name } => {
             let mut item = json!(project::get(caller, &name).await?.value);
+            item["workflow"] = json!(Workflow::of(caller, &name).await?);
             Reply::read(resolve::changes(&caller.client, caller.read, Some(&name)).await?, |changes| {
                 item["changes"] = changes.into_iter().map(|change| change.path).collect();
                 Data::Fields(item)
             })
         }
-        ProjectCommand::Create { name, files } => {
-            let commit = project::create(caller, &name, Some(files)).await?;
+        ProjectCommand::Set { name, workflow, trunk, dry_run } => {
+            Reply::new(Data::fields(Box::pin(git::configure(caller, &name, workflow, trunk, dry_run)).await?), None)
+        }
+        ProjectCommand::Create { name, files, workflow } => {
+            let commit = project::create_with(caller, &name, files, workflow).await?;
             Reply::new(Data::Fields(json!({ "name": name, "id": commit.new_id()? })), Some(commit.revision))
         }
     })

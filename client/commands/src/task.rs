@@ -78,6 +78,8 @@ async fn dispatch(caller: &Caller, command: TaskCommand) -> Result<Reply> {
             Reply::written(task::remove(caller, &args.which, args.expect.revision()).await?, Data::fields)
         }
         TaskCommand::Next(args) => {
+            let on_branch = args.branch.map(|branch| caller.on_branch(branch));
+            let caller = on_branch.as_ref().unwrap_or(caller);
             let (lease, wait) = (Lease::from(args.lease), args.wait.unwrap_or_default());
             if args.claim {
                 return claimed(

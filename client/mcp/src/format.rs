@@ -22,7 +22,9 @@ pub(crate) fn line(task: &Task) -> String {
     let number = task.number.as_ref().map(|number| format!("#{number}")).unwrap_or_default();
     let title: String = task.title.chars().take(TITLE_MAX).collect();
     let assignee = task.assignee.as_ref().map(|name| format!(" ({name})")).unwrap_or_default();
-    plain(&format!("{} {} {}{number} {title}{assignee}", task.id, task.status, short(&task.change))).replace('\n', " ")
+    let unmerged = task.unmerged.as_ref().map(|place| format!(" [{place}]")).unwrap_or_default();
+    plain(&format!("{} {} {}{number} {title}{assignee}{unmerged}", task.id, task.status, short(&task.change)))
+        .replace('\n', " ")
 }
 
 /// A task with its fields, its context and its newest comments.

@@ -24,6 +24,7 @@ pub(super) fn tools() -> Vec<Tool> {
             &json!({
                 "project": only, "change": only, "claim": flag("false: only look"),
                 "whole": { "type": "string", "enum": ["section", "file"], "description": "also reserve the rest of it for you" },
+                "branch": { "type": "string", "description": "your git branch, if remote" },
                 "request_id": { "type": "string", "description": "random; a retry with the same one gets the same task" },
             }),
             &[],

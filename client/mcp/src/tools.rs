@@ -31,6 +31,7 @@ struct Next {
     claim: bool,
     whole: Option<Whole>,
     request_id: Option<String>,
+    branch: Option<String>,
 }
 
 fn yes() -> bool {
@@ -101,8 +102,7 @@ pub(super) async fn call(server: &Server, caller: Caller, name: &str, arguments:
 
 /// Some models fill unused arguments with `null`, `""`, `0` or `[]`, so these count as omitted.
 fn parsed<T: DeserializeOwned>(name: &str, mut arguments: JsonObject) -> Result<T> {
-    let is_blank =
-        |value: &Value| value.is_null() || *value == 0 || *value == "";
+    let is_blank = |value: &Value| value.is_null() || *value == 0 || *value == "";
     arguments.retain(|_, value| !is_blank(value) && !value.as_array().is_some_and(|items| items.iter().all(is_blank)));
     serde_json::from_value(arguments.into()).map_err(|error| Failure::new(Code::Usage, format!("{name}: {error}")))
 }
@@ -110,9 +110,10 @@ fn parsed<T: DeserializeOwned>(name: &str, mut arguments: JsonObject) -> Result<
 async fn next(
     server: &Server,
     mut caller: Caller,
-    Next { project, change, claim, whole, request_id }: Next,
+    Next { project, change, claim, whole, request_id, branch }: Next,
 ) -> Result<String> {
     let (scope, lease) = (Scope { project, change }, Lease { whole, ..server.lease() });
+    caller.branch = branch;
     if !claim {
         return match queue::next(&caller, &scope, &lease, Duration::ZERO).await? {
             queue::Next::Task(id) => describe(&caller, queue::detail(&caller, &id.value.into()).await?).await,

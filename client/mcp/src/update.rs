@@ -87,7 +87,8 @@ pub(crate) async fn run(server: &Server, caller: &Caller, mut request: Request) 
     }
     let claim = claims.then(|| Lease { only: renews, ..server.lease() });
     let patch = TaskPatch { comment: request.comment, claim_id: request.claim_id, ..patch };
-    let commit = task::update(caller, Update { claim, releases, ..Update::new(before.id, patch) }).await?;
+    let commit =
+        task::update(caller, Update { claim, releases, needs_review: true, ..Update::new(before.id, patch) }).await?;
     let mut notes: Vec<_> =
         commit.value.iter().filter_map(|task| Some(format!("\nwarning: {}", task.warning.as_ref()?))).collect();
     // Below level 5 a claim has no id, and the only new record is the comment.

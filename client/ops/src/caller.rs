@@ -23,6 +23,8 @@ pub struct Caller {
     pub worker: Worker,
     /// Where a local caller works.
     pub workspace: Option<Workspace>,
+    /// The branch whose unmerged work the caller has, instead of its worktree's.
+    pub branch: Option<String>,
     /// How queries read. Writes always start from the newest state.
     pub read: Read,
     /// Asks the user before a destructive write; an error cancels the write. `None` asks nothing.
@@ -85,6 +87,7 @@ impl Caller {
             name,
             worker: Worker::default(),
             workspace: None,
+            branch: None,
             read,
             confirm: None,
             key: None,
@@ -110,10 +113,17 @@ impl Caller {
         Self { name: name.unwrap_or_else(|| self.name.clone()), ..self.reading(self.read) }
     }
 
+    /// The same caller, with the work of a named branch.
+    #[must_use]
+    pub fn on_branch(&self, branch: String) -> Self {
+        Self { branch: Some(branch), key: self.key, ..self.reading(self.read) }
+    }
+
     fn reading(&self, read: Read) -> Self {
         Self {
             worker: self.worker.clone(),
             workspace: self.workspace.clone(),
+            branch: self.branch.clone(),
             ..Self::new(self.client.clone(), self.name.clone(), read)
         }
     }

@@ -57,6 +57,18 @@ impl Change {
         Self { path: path.to_owned(), convention, policy: policy.clone(), blocks }
     }
 
+    /// In the git workflow, files don't show claims and unmerged ticks. This drops those statuses before a comparison.
+    pub fn hide_unmerged_statuses(&mut self) {
+        for Part { row, facts, .. } in &mut self.blocks {
+            if let Some((task, said)) = row.record.task.as_mut().zip(facts.as_ref().and_then(said_status))
+                && said.is_open()
+                && task.status.value.is_open()
+            {
+                task.status.value = said;
+            }
+        }
+    }
+
     /// The tasks: what the text says and what the runtime has.
     pub fn tasks(&self) -> impl Iterator<Item = (&Part, &TaskFacts, &TaskFields)> {
         self.blocks.iter().filter_map(|part| Some((part, part.facts.as_ref()?, part.row.record.task.as_deref()?)))

@@ -29,6 +29,7 @@ pub mod comment;
 pub mod conflict;
 pub mod coordinator;
 pub mod event;
+pub mod git;
 pub mod history;
 mod outcome;
 pub mod permission;

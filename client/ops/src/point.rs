@@ -50,6 +50,16 @@ pub async fn create(caller: &Caller, name: &str, note: String) -> Result<Commit<
     Ok(caller.commit(body, &format!("rollback point {name}")).await?.with(at))
 }
 
+/// Creates an automatic point before a step, and returns its name.
+pub(crate) async fn before(caller: &Caller, step: &str, project: &str) -> Result<String> {
+    let at = caller.client.revision(caller.now()).await?;
+    let name = format!("before-{step}-{at}");
+    let body =
+        Body::CreatePoint { name: name.clone(), at: Some(at), note: format!("in {project}"), is_automatic: true };
+    caller.commit(body, &format!("rollback point {name}")).await?;
+    Ok(name)
+}
+
 /// Removes a rollback point. Its revision stays.
 pub async fn remove(caller: &Caller, name: &str) -> Result<Commit<Id>> {
     let id = get(caller, name).await?.id;

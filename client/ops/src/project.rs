@@ -16,6 +16,7 @@ use zyflow_machine::record::{self, Policy, Strategy};
 use zyflow_sdk::read::{Answer, Row};
 
 use crate::caller::expecting;
+use crate::git::Workflow;
 use crate::task::Status;
 use crate::{Caller, Code, Commit, Failure, Id, Result, queue, resolve};
 
@@ -83,9 +84,22 @@ pub async fn get(caller: &Caller, name: &str) -> Result<Answer<Project>> {
 
 /// Creates a project that syncs `files`, or [`DEFAULT_FILES`].
 pub async fn create(caller: &Caller, name: &str, files: Option<Vec<String>>) -> Result<Commit> {
-    let files = files.unwrap_or_else(|| DEFAULT_FILES.map(str::to_owned).into());
+    create_with(caller, name, files.unwrap_or_else(|| DEFAULT_FILES.map(str::to_owned).into()), Workflow::Live).await
+}
+
+/// Creates a project with a workflow.
+pub async fn create_with(caller: &Caller, name: &str, files: Vec<String>, workflow: Workflow) -> Result<Commit> {
     check_files(&files)?;
-    caller.commit(Body::CreateProject { name: name.to_owned(), files }, &format!("project {name}")).await
+    let mut extension = None;
+    if workflow == Workflow::Git {
+        // An older node would ignore the step, and create a live project.
+        let probe = queue::query(caller, Question::Next(v1::queue_query::Next::default()));
+        caller.client.queue(caller.now(), probe).await?.ok_or_else(|| queue::needs_upgrade("the git workflow"))?;
+        extension.insert(Extension::default()).steps.push(Step::StartWithGit);
+    }
+    caller
+        .commit_with(Body::CreateProject { name: name.to_owned(), files }, extension, &format!("project {name}"))
+        .await
 }
 
 /// The rules of a project's work queue. In a request, `None` changes nothing.

@@ -14,6 +14,7 @@ use crate::resolve::Scope;
 use crate::{Caller, Code, Failure, Result};
 
 pub use claim::{Claim, Claimed, Lease, Whole, claim, release};
+pub(crate) use detail::context_at;
 pub(crate) use detail::finish_warning;
 pub use detail::{Detail, Related, claimed_detail, detail};
 pub use next::{Next, claim_next, next};

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use zyflow_api::v1;
 use zyflow_checkout::block_op;
-use zyflow_machine::command::BlockOp;
+use zyflow_machine::command::{BlockOp, Body};
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::record;
 use zyflow_sdk::read::{self, Answer, Row, TaskFilter};
@@ -15,6 +15,7 @@ use zyflow_spec::{EditError, Op};
 
 use crate::caller::expecting;
 use crate::coordinator::spec_block;
+use crate::git::Edits;
 use crate::queue::Claim;
 use crate::resolve::{Scope, TaskRef};
 use crate::{Caller, Code, Commit, Failure, Id, Result};
@@ -59,6 +60,9 @@ pub struct Task {
     pub requirements: Vec<String>,
     /// The latest claim, which may have expired.
     pub claim: Option<Claim>,
+    /// In lists and details: who has finished, started or drafted the task on a branch.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unmerged: Option<String>,
 }
 
 impl From<read::Task> for Task {
@@ -84,6 +88,7 @@ impl From<read::Task> for Task {
             note: fields.note.value,
             requirements: fields.requirements.value.into_iter().collect(),
             claim: fields.claim.value.as_ref().map(Claim::from),
+            unmerged: None,
         }
     }
 }
@@ -184,10 +189,11 @@ pub async fn list(caller: &Caller, query: TaskQuery) -> Result<Answer<TaskList>>
     let filter = TaskFilter { project, change, ..query.filter };
     let holder = filter.assignee.clone().unwrap_or_else(|| caller.name.clone());
     let (holder, worker) = if filter.is_ready { (holder, caller.worker.id.clone()) } else { Default::default() };
-    let rest = v1::TaskFilter { skip: query.skip, holder, worker, ..v1::TaskFilter::default() };
+    let site = if filter.is_ready { Box::pin(crate::git::site(caller, false)).await? } else { None };
+    let rest = v1::TaskFilter { skip: query.skip, site, holder, worker, ..v1::TaskFilter::default() };
     let found = caller.client.tasks_with(caller.read, filter, rest).await?;
-    Ok(found.map(|list| TaskList {
-        tasks: list.tasks.into_iter().map(Task::from).collect(),
+    Ok(found.map(|(list, unmerged)| TaskList {
+        tasks: list.tasks.into_iter().zip(unmerged).map(|(task, unmerged)| Task { unmerged, ..task.into() }).collect(),
         is_truncated: list.is_truncated,
     }))
 }
@@ -209,10 +215,25 @@ pub async fn details(caller: &Caller, task: &TaskRef) -> Result<String> {
 pub async fn remove(caller: &Caller, task: &TaskRef, expect: Option<Revision>) -> Result<Commit<TaskLocation>> {
     let (id, file) = task.locate(caller).await?;
     let path = &file.change.path;
+    let mut edits = Edits::default();
+    if let Some(local) = edits.file_with(caller, &file, id).await? {
+        local.apply(zyflow_spec::remove_task(&local.lines, id))?;
+        let change = local.path.clone();
+        let commit = edits.write_with(caller.commit(expecting(expect, &[id], guard(id)), path)).await?;
+        // If this fails, the agent reports it later.
+        let revision = edits.publish().await.unwrap_or(commit.revision);
+        return Ok(Commit { revision, ..commit }.with(TaskLocation { id: Id(id), change }));
+    }
+    drop(edits);
     let ops = block_ops(path, zyflow_spec::remove_task(&file.text.known(), id))?;
     caller.confirm(&format!("Remove task {} from {path}, in every checkout?", task.task))?;
     let commit = caller.commit(expecting(expect, &[id], file.edit(ops)), &format!("change {path}")).await?;
     Ok(commit.with(TaskLocation { id: Id(id), change: path.clone() }))
+}
+
+/// A command that changes nothing, but needs the permission to write the task.
+fn guard(task: RecordId) -> Body {
+    Body::SetTask { task, expected: None, fields: Vec::new(), mark: None }
 }
 
 fn check_title(title: &str) -> Result<&str> {
@@ -226,7 +247,7 @@ fn block_ops(path: &str, edit: Result<Vec<Op<RecordId>>, EditError>) -> Result<V
     Ok(edit.map_err(|error| edit_failure(path, &error))?.into_iter().map(block_op).collect())
 }
 
-fn edit_failure(path: &str, error: &EditError) -> Failure {
+pub(crate) fn edit_failure(path: &str, error: &EditError) -> Failure {
     if matches!(error, EditError::NoTask { .. }) {
         Failure::new(Code::NotFound, format!("a task that you named isn't in {path}: choose one of the same change"))
     } else {

@@ -28,6 +28,7 @@ use tonic::{Request, Response, Status};
 use zyflow_api::convert::Call;
 use zyflow_api::v1::admin_client::AdminClient;
 use zyflow_api::v1::auth_client::AuthClient;
+use zyflow_api::v1::checkouts_client::CheckoutsClient;
 use zyflow_api::v1::lookup_response::Result as LookedUp;
 use zyflow_api::v1::propose_response::Result as Decided;
 use zyflow_api::v1::query_client::QueryClient;
@@ -309,6 +310,49 @@ impl Client {
             async move { self.answered(node, answer.await) }
         };
         self.until(within, Trying::Often, attempt).await.map(|(answer, _)| answer)
+    }
+
+    /// Calls the Checkouts service, on one endpoint after the other. Its calls can be repeated.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn checkouts<T, F, Fut>(&self, within: Duration, call: F) -> Result<T, ClientError>
+    where
+        F: Fn(CheckoutsClient<Channel>) -> Fut,
+        Fut: Future<Output = Result<Response<T>, Status>>,
+    {
+        let attempt = |node: usize, _wait: Duration| {
+            let answer = call(CheckoutsClient::new(self.channel(node, 0)).max_decoding_message_size(MESSAGE_BYTES_MAX));
+            async move { self.answered(node, answer.await) }
+        };
+        self.until(within, Trying::Often, attempt).await.map(|(answer, _)| answer)
+    }
+
+    /// The heartbeats of agents, from every node that answers.
+    ///
+    /// # Errors
+    /// If none does.
+    pub async fn workstations(&self, within: Duration) -> Result<Vec<v1::Workstation>, ClientError> {
+        let ask = |mut service: CheckoutsClient<Channel>| async move { service.workstations(v1::Nothing {}).await };
+        let mut all = Box::pin(self.checkouts(within, ask)).await?.workstations;
+        for node in 0..self.endpoints().len() {
+            if let Ok(Ok(list)) = timeout(within, ask(CheckoutsClient::new(self.channel(node, 0)))).await {
+                all.extend(list.into_inner().workstations);
+            }
+        }
+        Ok(all)
+    }
+
+    /// Runs an operation of the git workflow.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn git(&self, request: v1::GitRequest, within: Duration) -> Result<v1::GitResponse, ClientError> {
+        let call = |mut service: CheckoutsClient<Channel>| {
+            let request = request.clone();
+            async move { service.git(request).await }
+        };
+        Box::pin(self.checkouts(within, call)).await
     }
 
     /// The status of every endpoint, in the order of the profile, asked at once. Also learns which node is the leader.

@@ -230,17 +230,18 @@ impl Client {
     /// # Errors
     /// See [`ClientError`].
     pub async fn tasks(&self, read: Read, filter: TaskFilter) -> Result<Answer<Tasks>, ClientError> {
-        self.tasks_with(read, filter, v1::TaskFilter::default()).await
+        Ok(self.tasks_with(read, filter, v1::TaskFilter::default()).await?.map(|(tasks, _)| tasks))
     }
 
     /// Like [`Client::tasks`], with the fields of `rest` that [`TaskFilter`] lacks. Older nodes ignore those.
+    /// Also returns where each task's unmerged work is.
     #[doc(hidden)]
     pub async fn tasks_with(
         &self,
         read: Read,
         filter: TaskFilter,
         rest: v1::TaskFilter,
-    ) -> Result<Answer<Tasks>, ClientError> {
+    ) -> Result<Answer<(Tasks, Vec<Option<String>>)>, ClientError> {
         let filter = v1::TaskFilter {
             project: filter.project.map(RecordId::to_u64),
             change: filter.change.map(RecordId::to_u64),
@@ -253,7 +254,9 @@ impl Client {
             ..rest
         };
         self.read(read, Query::Tasks(ask::Tasks { filter: Some(filter) }), |answer| {
-            if let Got::Tasks(list) = answer { Some(tasks(list)) } else { None }
+            let Got::Tasks(mut list) = answer else { return None };
+            let unmerged = list.tasks.iter_mut().map(|task| task.unmerged.take()).collect();
+            Some(tasks(list).map(|tasks| (tasks, unmerged)))
         })
         .await
     }

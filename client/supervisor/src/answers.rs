@@ -111,7 +111,7 @@ impl<H: Home> Checkouts<H> {
         let asked = all.iter().filter(|(binding, _)| root.as_ref().is_none_or(|root| binding.root == *root));
         let item = |(binding, status): &(Binding, CheckoutStatus)| v1::checkout_status_response::Item {
             checkout: Some(checkout(binding, status)),
-            files: status.files.iter().map(file).collect(),
+            files: status.files.iter().map(|each| with_pause(file(each), status)).collect(),
         };
         Ok(v1::CheckoutStatusResponse { checkouts: asked.map(item).collect() })
     }
@@ -142,6 +142,7 @@ pub fn checkout(binding: &Binding, status: &CheckoutStatus) -> v1::Checkout {
         offline: status.offline.as_ref().map(|offline| offline.reason.clone()),
         dirtied: status.dirtied.clone(),
         notes: status.notes.clone(),
+        is_git: status.is_git,
     }
 }
 
@@ -153,6 +154,14 @@ fn first_sync(status: &CheckoutStatus) -> Option<String> {
         0 => "its files are being read for the first time".to_owned(),
         _ => format!("its files are being read for the first time: {looked_at} of {all} files"),
     })
+}
+
+/// A paused checkout doesn't know whether a file is still in sync.
+fn with_pause(file: v1::CheckoutFile, status: &CheckoutStatus) -> v1::CheckoutFile {
+    match status.stopped.as_ref().or(status.paused.as_ref()).filter(|_| file.state() == v1::FileState::Synced) {
+        Some(reason) => v1::CheckoutFile { state: v1::FileState::Paused.into(), reason: reason.clone(), ..file },
+        None => file,
+    }
 }
 
 fn file(file: &FileStatus) -> v1::CheckoutFile {

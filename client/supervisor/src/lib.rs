@@ -20,6 +20,7 @@ use tokio::sync::Mutex;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
+use zyflow_checkout::repo;
 use zyflow_checkout::{Checkout, CheckoutStatus, Cluster, Config, Handle, SealError, StateSeal, Take};
 use zyflow_crypto::LocalKey;
 
@@ -219,8 +220,14 @@ impl<H: Home> Checkouts<H> {
         take: Option<Take>,
         before: impl FnOnce(&[Binding]) -> Result<(), CheckoutsError>,
     ) -> Result<(), CheckoutsError> {
+        // In the git workflow, a checkout covers all worktrees of its repository.
+        let root = ask_disk(&binding.root, repo::Marker::find)
+            .await?
+            .map_or_else(|| binding.root.clone(), |marker| marker.root);
         let mut running = self.running.lock().await;
-        if let Some(other) = running.values().find(|other| overlap(&other.binding.root, &binding.root)) {
+        if let Some(other) =
+            running.values().find(|other| other.binding.root == root || overlap(&other.binding.root, &binding.root))
+        {
             let (bound, project) = (other.binding.root.clone(), other.binding.project.clone());
             return Err(CheckoutsError::Bound { path: binding.root, bound, project });
         }
@@ -267,7 +274,11 @@ impl<H: Home> Checkouts<H> {
         if let Some(removed) = running.remove(&root) {
             let state = self.list.state(&removed.binding);
             drop(running);
+            let status = removed.handle.status();
             stop(vec![removed]).await;
+            if status.is_git && !status.is_hung {
+                ask_disk(&root, repo::forget).await?;
+            }
             // The base texts are of no use without the binding. Displaced texts of the last seconds are in there too, and
             // they are why it is renamed and not deleted.
             let retired = state.with_extension(RETIRED);

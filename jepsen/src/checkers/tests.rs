@@ -413,3 +413,11 @@ fn the_queue_checker_finds_each_broken_promise() {
         check("queue", "queue", Holds::No, &right.replace(old, new));
     }
 }
+
+#[test]
+fn the_git_checker_finds_a_wrong_status_and_a_trunk_that_moves_back() {
+    let right = "1 invoke sync\n1 ok [1,[4],[4]] @3\n1 invoke sync\n1 ok [2,[0],[0]] @4";
+    check("git", "git", Holds::Yes, right);
+    check("git", "git", Holds::No, &right.replace("[4]]", "[0]]"));
+    check("git", "git", Holds::No, &right.replace("[2,", "[0,"));
+}

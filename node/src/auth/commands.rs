@@ -17,7 +17,7 @@ use zyflow_machine::Level;
 use zyflow_machine::command::{Author, Body, Command, Scope as Rolled, Step};
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::outcome::{Outcome, Reject};
-use zyflow_machine::record::{Principal, Record, RightsChange, Role, RowKind};
+use zyflow_machine::record::{Attached, Principal, Record, RightsChange, Role, RowKind};
 use zyflow_machine::signature::signed;
 use zyflow_machine::view::View;
 use zyflow_raft::Consistency;
@@ -266,6 +266,13 @@ pub(crate) fn name_of(view: &TablesView, project: RecordId) -> Result<Option<Str
 
 fn need_of_step(step: &Step) -> Need<'static> {
     match step {
+        Step::StartWithGit => Need { place: Place::Cluster, role: Role::Member, what: "create a project" },
+        Step::Git(update)
+            if update.attachments.iter().any(|(_, value)| matches!(value, Some(Attached::Settings(_)))) =>
+        {
+            Need { place: Place::Project(update.project), role: Role::Admin, what: "change the workflow of a project" }
+        }
+        Step::Git(update) => Need { place: Place::Project(update.project), role: Role::Member, what: "change a text" },
         Step::Configure { project, .. } => {
             Need { place: Place::Project(*project), role: Role::Admin, what: "change the policy of a project" }
         }

@@ -9,23 +9,25 @@ use std::time::{Duration, SystemTime};
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
+use zyflow_api::v1::{self, ErrorCode};
 use zyflow_checkout::{Cluster, ClusterDocument, ClusterError, Touched, Undone, spec_block};
 use zyflow_machine::Level;
 use zyflow_machine::command::{Author, Body, Command};
 use zyflow_machine::forget::Texts;
-use zyflow_machine::id::{ClusterTime, RecordId, RequestId, Revision};
+use zyflow_machine::id::{ClusterTime, EventId, RecordId, RequestId, Revision};
 use zyflow_machine::outcome::Outcome;
-use zyflow_machine::record::{Project, Record, RowKind, TaskFields};
+use zyflow_machine::record::{Project, Record, RowKind, Settings, TaskFields};
 use zyflow_machine::view::{Stored, View};
 use zyflow_raft::Consensus;
 use zyflow_spec::Known;
-pub use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::{Tables, TablesError};
 
 use crate::auth::{Asker, Rights};
 use crate::checkouts::recent_changes::TouchedLog;
 use crate::telemetry::metrics::{Metrics, Stage};
 use crate::telemetry::traces::{self, Parent, Proposal};
+
+pub use zyflow_stdx::time::wall_clock_ms;
 
 /// How long one proposal of a checkout waits for its outcome before the checkout is told to ask again: long enough for an
 /// election, short enough that the status says soon that the cluster is out of reach.
@@ -44,6 +46,8 @@ pub struct NodeCluster {
     touched: Mutex<TouchedLog>,
     /// The one that the checkout found last.
     project: Mutex<Option<RecordId>>,
+    /// The project, its version, and whether it had the git workflow then.
+    workflow: Mutex<Option<(RecordId, EventId, bool)>>,
 }
 
 impl NodeCluster {
@@ -52,7 +56,7 @@ impl NodeCluster {
     pub fn new(rights: Rights, owner: Option<Asker>) -> Self {
         let (consensus, tables) = (rights.consensus().clone(), rights.tables().clone());
         let touched = Mutex::new(TouchedLog::new(&tables));
-        Self { rights, consensus, tables, owner, touched, project: Mutex::default() }
+        Self { rights, consensus, tables, owner, touched, project: Mutex::default(), workflow: Mutex::default() }
     }
 
     /// The tables, as long as what they hold is believed: all that a checkout writes into files comes out of here, so on a node that is out of
@@ -167,6 +171,28 @@ impl Cluster for NodeCluster {
     fn undone(&self) -> Result<Vec<Undone>, ClusterError> {
         let restores = self.tables()?.restores().map_err(read_error)?;
         Ok(restores.into_iter().map(|(at, restore)| Undone { cut: restore.cut, at }).collect())
+    }
+
+    fn uses_git(&self, project: &str) -> Result<bool, ClusterError> {
+        let (view, mut cached) = (self.tables.view(None).map_err(read_error)?, self.workflow.lock());
+        if let Some((id, version, is_git)) = *cached
+            && view.get(id).map_err(read_error)?.is_some_and(|stored| stored.version == version)
+        {
+            return Ok(is_git);
+        }
+        let Some((id, stored)) = view.project_named(project).map_err(read_error)? else { return Ok(false) };
+        Ok(cached.insert((id, stored.version, Settings::read(&view, id).map_err(read_error)?.git_workflow)).2)
+    }
+
+    async fn git(&self, request: v1::GitRequest, author: &str) -> Result<v1::GitResponse, ClusterError> {
+        Box::pin(super::git::run(&self.rights, self.owner.as_ref(), author, request)).await.map_err(|error| {
+            let is_refusal = [ErrorCode::Invalid, ErrorCode::Denied].contains(&error.code);
+            if is_refusal {
+                ClusterError::Refused(error.to_string())
+            } else {
+                ClusterError::Unavailable(error.to_string())
+            }
+        })
     }
 
     fn level(&self) -> Level {

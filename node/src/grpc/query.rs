@@ -20,7 +20,7 @@ use zyflow_api::v1::query_server::Query;
 use zyflow_api::v1::{self, ErrorCode, consistency, query_request, query_response};
 use zyflow_api::{ApiError, MESSAGE_BYTES_MAX};
 use zyflow_machine::id::{ClusterTime, RecordId, Revision};
-use zyflow_machine::record::{Record, RowKind, Status as MachineStatus};
+use zyflow_machine::record::{Overlay, Record, RowKind, Status as MachineStatus};
 use zyflow_machine::view::{Stored, View};
 use zyflow_queue::Worker;
 use zyflow_raft::Consistency;
@@ -280,17 +280,25 @@ impl Reader<'_> {
             assignee: filter.assignee,
             text: filter.text,
             search: filter.search,
-            ready: filter.ready.then_some((Worker { holder: filter.holder, id: filter.worker }, self.now)),
+            ready: filter.ready.then_some((
+                Worker { holder: filter.holder, id: filter.worker, site: queue::site(filter.site) },
+                self.now,
+            )),
             limit: Some(skip.saturating_add(limit + 1)),
         };
         let mut found = self.view.tasks(&filter).map_err(|error| tables_error(&error))?;
         found.drain(..skip.min(found.len()));
         let is_truncated = found.len() > limit;
         found.truncate(limit);
-        let mut names = BTreeMap::new();
+        let (mut names, mut overlays) = (BTreeMap::new(), BTreeMap::new());
         let (mut tasks, mut bytes) = (Vec::new(), 0);
         for listed in &found {
-            let Some(task) = self.with_names(listed, &mut names)? else { continue };
+            let Some(mut task) = self.with_names(listed, &mut names)? else { continue };
+            let change = listed.task.1.parent;
+            if let std::collections::btree_map::Entry::Vacant(slot) = overlays.entry(change) {
+                slot.insert(Overlay::read(self.view, change).map_err(|error| tables_error(&error))?);
+            }
+            task.unmerged = overlays[&change].as_ref().and_then(|overlay| overlay.describe(listed.task.0));
             bytes += task.encoded_len() + TASK_HEAD_BYTES;
             if bytes > TASKS_BYTES_MAX {
                 return Ok(v1::TaskList { tasks, truncated: true });
@@ -322,6 +330,7 @@ impl Reader<'_> {
         }
         let Some(Some(names)) = names.get(&parent) else { return Ok(None) };
         Ok(block(found).map(|block| v1::Task {
+            unmerged: None,
             title_rest: below.as_deref().and_then(title_rest).unwrap_or_default(),
             block: Some(block),
             project: names.project.to_u64(),

@@ -32,7 +32,7 @@ use zyflow_api::v1::{ErrorCode, FollowRequest};
 use zyflow_api::{ApiError, MESSAGE_BYTES_MAX};
 use zyflow_crypto::Lineage;
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::record::{Role, RowKind};
+use zyflow_machine::record::{Role, RowKind, Settings};
 use zyflow_machine::view::View;
 use zyflow_raft::Consistency;
 use zyflow_storage::tables::{Tables, TablesError, TablesView};
@@ -89,7 +89,8 @@ impl SyncService {
         let (looked, project) = self.find(&caller, &begin.project).await?;
         let (tx, rx) = mpsc::channel(WAITING_MAX);
         let rights = self.rights.clone();
-        let follower = Follower { service: self, project, has: None, asked, wanted: None, tx };
+        let follower =
+            Follower { service: self, project, knows_git: begin.knows_git, has: None, asked, wanted: None, tx };
         tokio::spawn(async move {
             follower.run(begin).await;
             drop(place);
@@ -124,6 +125,7 @@ fn invalid(problem: &str) -> ApiError {
 /// One caller.
 struct Follower {
     service: SyncService,
+    knows_git: bool,
     project: RecordId,
     /// The caller has everything up to here.
     has: Option<Revision>,
@@ -178,6 +180,11 @@ impl Follower {
             let message = "the project doesn't exist any more: `zyflow project list` shows what there is";
             return Err(End::Told(ApiError::new(ErrorCode::NotFound, message).into()));
         }
+        let is_git = Settings::read(&view, self.project)?.git_workflow;
+        if is_git && !self.knows_git {
+            let message = "the project uses the git workflow, which this agent is too old for: upgrade zyflow, and restart the agent";
+            return Err(End::Told(ApiError::new(ErrorCode::Upgrade, message).into()));
+        }
         let horizon = tables.horizon()?;
         let since = self.has.filter(|has| (horizon..=view.revision()).contains(has));
         let undone = tables.restores()?.into_iter().map(|(at, restore)| Undone { cut: restore.cut.0, at: at.0 });
@@ -187,6 +194,7 @@ impl Follower {
             project: self.project.to_u64(),
             level: tables.level().0.into(),
             undone: undone.collect(),
+            is_git,
         };
         self.send(message(Item::Begin(begin))).await?;
         let at = view.revision();

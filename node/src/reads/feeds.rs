@@ -277,7 +277,8 @@ fn piece(revision: Revision, rows: impl Iterator<Item = Arc<Row>>) -> Piece {
     let mut records = Records { revision: revision.0, ..Records::default() };
     let mut bytes = 0;
     for row in rows {
-        if row.stored.kind == RowKind::Project && row.stored.record.is_none() {
+        // The project may be gone or have another workflow, and only a new `begin` can say so.
+        if row.stored.kind == RowKind::Project {
             // Whoever looks at the state is told that it is gone.
             return Piece::Missing;
         }

@@ -42,6 +42,7 @@ use crate::config::Config;
 use crate::grpc::admin::{About, AdminService};
 use crate::grpc::auth::AuthService;
 use crate::grpc::backup::{self, BackupService};
+use crate::grpc::checkouts::CheckoutsService;
 use crate::grpc::join::{self, JoinService};
 use crate::grpc::propose::ProposeService;
 use crate::grpc::query::QueryService;
@@ -477,11 +478,12 @@ async fn serve_api(
 ) {
     use zyflow_api::MESSAGE_BYTES_MAX;
     use zyflow_api::v1::{
-        admin_server, auth_server, backup_server, lookup_server, propose_server, query_server, replay_server,
-        watch_server,
+        admin_server, auth_server, backup_server, checkouts_server, lookup_server, propose_server, query_server,
+        replay_server, watch_server,
     };
     let propose = propose_server::ProposeServer::new(propose);
     let watch = watch_server::WatchServer::new(WatchService::new(rights.clone(), stopped.clone()));
+    let checkouts = checkouts_server::CheckoutsServer::new(CheckoutsService::new(rights.clone()));
     let auth = auth_server::AuthServer::new(auth);
     let (health, health_service) = tonic_health::server::health_reporter();
     health.set_serving::<propose_server::ProposeServer<ProposeService>>().await;
@@ -497,6 +499,7 @@ async fn serve_api(
         .add_service(QueryWire::new(query))
         .add_service(watch)
         .add_service(sync)
+        .add_service(checkouts.max_decoding_message_size(MESSAGE_BYTES_MAX))
         .add_service(replay_server::ReplayServer::new(replay))
         .add_service(backup_server::BackupServer::new(backup))
         .add_service(admin_server::AdminServer::new(admin))

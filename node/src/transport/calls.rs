@@ -35,7 +35,7 @@ const fn call(path: &'static str, takes: Takes, what: &'static str) -> Call {
 }
 
 /// Every call that anybody may make.
-pub const CALLS: [Call; 48] = [
+pub const CALLS: [Call; 51] = [
     call("/zyflow.v1.Propose/Propose", Takes::Known, "change anything"),
     call("/zyflow.v1.Propose/ProposeOne", Takes::Known, "change anything"),
     call("/zyflow.v1.Query/Query", Takes::Sight, "read"),
@@ -44,6 +44,9 @@ pub const CALLS: [Call; 48] = [
     call("/zyflow.v1.Lookup/Tasks", Takes::Sight, "read"),
     call("/zyflow.v1.Watch/Watch", Takes::Sight, "read"),
     call("/zyflow.v1.Sync/Follow", Takes::Sight, "read"),
+    call("/zyflow.v1.Checkouts/Git", Takes::Sight, "read"),
+    call("/zyflow.v1.Checkouts/Heartbeat", Takes::Sight, "run an agent"),
+    call("/zyflow.v1.Checkouts/Workstations", Takes::Cluster(Role::Admin), "see the workstations"),
     call("/zyflow.v1.Replay/Replay", Takes::Cluster(Role::Reader), "replay the history"),
     call("/zyflow.v1.Replay/Replays", Takes::Cluster(Role::Reader), "see the results of replays"),
     call("/zyflow.v1.Backup/ReadBackup", Takes::Cluster(Role::Reader), "make a backup"),

@@ -101,7 +101,7 @@ struct Sharing {
 impl Sharing {
     /// Whether the command joins the entry; `false` = the next entry begins with it. The first one's answer is of no account.
     fn admits(&mut self, command: &Command) -> bool {
-        let mut joins = !self.is_complete && !command.body.begins_entry();
+        let mut joins = !self.is_complete && !command.body.begins_entry() && !command.has_steps();
         // All of them are noted before the answer: a command may name one record twice.
         let mut named = Vec::new();
         command.body.for_each_changed(&mut |record| named.push(record));
@@ -110,7 +110,7 @@ impl Sharing {
             self.changed.clear();
         }
         self.changed.extend(named);
-        self.is_complete = command.body.ends_entry();
+        self.is_complete = command.body.ends_entry() || command.has_steps();
         joins
     }
 }

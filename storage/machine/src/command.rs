@@ -2,8 +2,10 @@
 
 mod entry;
 mod extension;
+mod git;
 
 pub use extension::{Extension, Step};
+pub use git::{FileUpdate, GitUpdate, placeholder};
 
 use crate::forget::Texts;
 use crate::id::{ClusterTime, RecordId, RequestId, Revision};
@@ -36,6 +38,12 @@ pub struct Command {
 }
 
 impl Command {
+    /// Whether the command needs a log entry of its own, because its body doesn't name the records that it changes.
+    #[must_use]
+    pub fn has_steps(&self) -> bool {
+        self.extension.as_ref().is_some_and(|extension| !extension.steps.is_empty())
+    }
+
     /// The level since which the command exists.
     #[must_use]
     pub fn since(&self) -> Level {

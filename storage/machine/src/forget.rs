@@ -121,6 +121,20 @@ impl Texts {
     pub(crate) fn clean_attached(&self, value: &mut Attached) {
         match value {
             Attached::Settings(_) => {}
+            Attached::Trunk(trunk) => {
+                self.clean_all(trunk.ignores.values_mut().chain([&mut trunk.repository, &mut trunk.branch]));
+            }
+            Attached::Branch(branch) => self.clean_all([&mut branch.name, &mut branch.person, &mut branch.pushed_to]),
+            Attached::TrunkFile(file) => self.clean_all(
+                file.lines.iter_mut().flat_map(|(_, line)| [&mut line.lead, &mut line.mark, &mut line.text]),
+            ),
+            Attached::Overlay(overlay) => {
+                self.clean(&mut overlay.path);
+                self.clean_set(&mut overlay.former_paths);
+                self.clean_all(
+                    overlay.work.values_mut().flat_map(|work| [&mut work.person, &mut work.branch, &mut work.path]),
+                );
+            }
             Attached::Ticket(ticket) => {
                 self.clean_all([&mut ticket.holder, &mut ticket.user, &mut ticket.worker]);
                 self.clean_all(ticket.queue_assignee.as_mut().map(|(name, _)| name));

@@ -6,6 +6,7 @@
 
 mod attachment;
 mod conflict;
+mod git;
 mod kind;
 mod principal;
 mod retention;
@@ -13,6 +14,7 @@ mod ticket;
 
 pub use attachment::{Attached, Attachment, Settings};
 pub use conflict::{CONFLICT_FIELDS, Conflict, ConflictClass, Settled, Severity};
+pub use git::{Branch, BranchId, Ending, Overlay, Trunk, TrunkFile, Work};
 pub use kind::{Kind, RowKind};
 pub use principal::{CLIENTS, ParseRoleError, Principal, RightsChange, Role, Token};
 pub use retention::{Keep, Retention};

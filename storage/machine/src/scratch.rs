@@ -239,7 +239,7 @@ impl<'v, V: View> Scratch<'v, V> {
         Ok(())
     }
 
-    fn attachment(&self, owner: RecordId, key: &[u8]) -> Decided<Option<(RecordId, Arc<Stored>)>, V> {
+    pub(crate) fn attachment(&self, owner: RecordId, key: &[u8]) -> Decided<Option<(RecordId, Arc<Stored>)>, V> {
         let Some(id) = self.find(RowKind::Attachment, owner, key)? else { return Ok(None) };
         Ok(Some(id).zip(self.get(id)?))
     }

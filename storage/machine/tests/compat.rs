@@ -588,6 +588,98 @@ fn rights() {
     assert_eq!(format::decode_outcome(&format::encode_outcome(&outcome)).unwrap(), outcome);
 }
 
+/// Attachments and extensions, which exist since level 5.
+#[test]
+fn attachments_and_extensions() {
+    use zyflow_machine::command::{Extension, FileUpdate, GitUpdate, Step};
+    use zyflow_machine::record::{
+        Attached, Attachment, Branch, BranchId, Ending, Overlay, Settings, Trunk, TrunkFile, Work,
+    };
+
+    let task = id(3, 1);
+    let work = Work {
+        person: text("ann"),
+        branch: text("dig"),
+        path: text("b.md"),
+        digest: 1,
+        marks: [(task, Status::Done)].into(),
+        retired: [task].into(),
+        lines: [(task, 2)].into(),
+    };
+    let overlay = Overlay {
+        path: text("a.md"),
+        former_paths: [text("c.md")].into(),
+        is_on_trunk: true,
+        merged: [(task, 3)].into(),
+        added: [(task, 4)].into(),
+        drafts: [task].into(),
+        withdrawn: vec![(task, 5)],
+        work: [(BranchId(6), work)].into(),
+        shown: [(task, (Status::Review, Status::Todo))].into(),
+        held: [(task, ClusterTime(7))].into(),
+    };
+    let mut settings = Settings::default();
+    (settings.implied_order, settings.git_workflow) = (true, true);
+    let values = [
+        Attached::Settings(settings),
+        Attached::Trunk(Trunk {
+            repository: text("host/app"),
+            branch: text("main"),
+            is_chosen: true,
+            root: text("01"),
+            commit: text("02"),
+            milestones: [(1, text("03"))].into(),
+            sequence: 3,
+            completed: 2,
+            is_partial: false,
+            ignores: [(text(".gitignore"), text("out"))].into(),
+        }),
+        Attached::Branch(Branch {
+            id: BranchId(6),
+            clone: text("04"),
+            name: text("dig"),
+            person: text("ann"),
+            pushed_to: text("host/app dig"),
+            tip: text("05"),
+            digest: 8,
+            updated: ClusterTime(9),
+            ended: Some(Ending::Gone),
+            changes: [id(2, 0)].into(),
+        }),
+        Attached::TrunkFile(TrunkFile {
+            lines: vec![(task, NewBlock { kind: 1, lead: text("- ["), mark: text("x"), text: text("] Dig") })],
+        }),
+        Attached::Overlay(Box::new(overlay)),
+    ];
+    let record = Record::Attachment(Box::new(Attachment { owner: id(1, 0), value: values[0].clone() }));
+    let files = vec![FileUpdate {
+        change: Some(id(2, 0)),
+        path: Some(text("a.md")),
+        holds_withdrawn: true,
+        ..FileUpdate::default()
+    }];
+    let update = GitUpdate {
+        project: id(1, 0),
+        base: Revision(9),
+        files,
+        attachments: values.map(|value| (value.key(), Some(value))).into(),
+    };
+    let mut batch = sealed([Body::Group { bodies: Vec::new() }]);
+    let extension: &mut Extension = batch.commands[0].extension.get_or_insert_default();
+    (extension.worker, extension.by_name, extension.claim_id) = (text("laptop"), true, Some(task.0));
+    extension.steps = vec![
+        Step::Configure { project: id(1, 0), implied_order: Some(false), strict_claims: None },
+        Step::StartWithGit,
+        Step::Git(update),
+    ];
+
+    let (batch_bytes, record_bytes) = (format::encode_batch(&batch), format::encode_record(Some(&record)));
+    let written = format!("batch {}\nrecord {}\n", to_hex(&batch_bytes), to_hex(&record_bytes));
+    assert_eq!(written, include_str!("../../../tests/compat/level-5.hex"), "the format has changed");
+    assert_eq!(format::decode_batch(&batch_bytes).unwrap(), batch);
+    assert_eq!(format::decode_record(&record_bytes).unwrap(), Some(record));
+}
+
 #[test]
 fn digests_of_rows() {
     let mut written = String::new();

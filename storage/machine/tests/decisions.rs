@@ -64,7 +64,10 @@ fn every_level_decides_as_it_always_did() {
     for (level, frozen) in (1..).map(Level).zip(frozen) {
         let decided = decided(level);
         for (now, then) in decided.lines().zip(frozen.lines()) {
-            assert_eq!(now, then, "level {level} decides in another way than it did: nodes of two releases would part:\n{decided}");
+            assert_eq!(
+                now, then,
+                "level {level} decides in another way than it did: nodes of two releases would part:\n{decided}"
+            );
         }
         assert_eq!(decided.lines().count(), frozen.lines().count(), "level {level} lacks some hashes:\n{decided}");
     }

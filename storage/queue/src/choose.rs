@@ -102,7 +102,11 @@ impl Search<'_> {
     fn best_in(&mut self, lane: &Lane) -> Option<(Fit, Rank, RecordId)> {
         let first = self.first_from(lane, Rank::default())?;
         let urgency = &first.0.urgency;
-        let latest = self.queue.schedule.latest_claims.get(&self.request.worker);
+        let latest = self
+            .queue
+            .schedule
+            .latest_claims
+            .get(&(self.request.worker.holder.clone(), self.request.worker.id.clone()));
         if let Some(task) = latest.and_then(|(_, id)| self.queue.tasks.get(id)) {
             let (file, section) = (task.file, self.queue.span(task, Extent::Section));
             let path = Arc::clone(&self.queue.file(task).path);
@@ -147,6 +151,11 @@ impl Search<'_> {
                 continue;
             }
             let task = &self.queue.tasks[&id];
+            if self.queue.project(task).settings.git_workflow
+                && self.queue.obstacles_at(task, Some(&worker.site), *now).next().is_some()
+            {
+                continue;
+            }
             let taken = match self.queue.restriction(task, worker, *now) {
                 Some(Obstacle::Reserved(claim, _)) => Some(claim.until),
                 _ => self.claimed_until(task, *extent),

@@ -13,7 +13,7 @@ use zyflow_stdx::time::rfc3339;
 use crate::load::{block_of, text_of};
 use crate::ready::Obstacle;
 use crate::task::{NEVER, Task};
-use crate::{File, Queue, Scope, Worker};
+use crate::{File, Queue, Scope, Site, Worker};
 
 /// Items of one list in a response.
 pub(crate) const LISTED_MAX: usize = 100;
@@ -44,6 +44,10 @@ pub struct Context {
     pub ticket: Option<Ticket>,
     /// Its worker has stopped without finishing it.
     pub is_abandoned: bool,
+    /// Where its unmerged work is.
+    pub unmerged: Option<String>,
+    /// The path of its file on the worker's branch, if the file comes from git.
+    pub git_path: Option<String>,
 }
 
 /// A task that another one refers to.
@@ -105,9 +109,14 @@ impl Queue {
             criteria,
             dependencies: self.dependencies(task).filter(is_visible).take(LISTED_MAX).map(related).collect(),
             documents: documents(file),
+            unmerged: self.unmerged(task),
+            git_path: file
+                .overlay
+                .as_ref()
+                .map(|overlay| worker.site.work(overlay).next().map_or(&overlay.path, |work| &work.path).clone()),
             reasons: obstacles
                 .map(|obstacle| self.describe(task, obstacle))
-                .chain(self.root_cause(task, now))
+                .chain(self.root_cause(task, &worker.site, now))
                 .collect(),
             warnings: self.problems_of(task).map(|problem| problem.message).collect(),
             ticket: task.state.ticket.as_deref().filter(|_| task.state.claim.is_some()).cloned(),
@@ -161,10 +170,11 @@ impl Queue {
     pub fn rows(&self, scope: &Scope, now: ClusterTime) -> Vec<Row> {
         let mut open: Vec<_> = self.tasks_in(scope).filter(|task| task.state.status.is_open()).collect();
         open.sort_by_key(|task| &task.state.urgency);
+        let trunk = Site::default();
         let row = |task: &Task| Row {
             task: task.id,
             section: self.file(task).sections[task.item.section].title.clone(),
-            reason: self.common_obstacles(task, now).next().map(|obstacle| self.describe(task, obstacle)),
+            reason: self.obstacles_at(task, Some(&trunk), now).next().map(|obstacle| self.describe(task, obstacle)),
             only_for: match self.restriction(task, &Worker::default(), now) {
                 Some(Obstacle::Reserved(claim, _)) => Some(claim.holder.clone()),
                 _ => task.state.assignee.clone(),
@@ -176,7 +186,12 @@ impl Queue {
 
     /// Completes a sentence that starts with the task's name.
     fn describe(&self, task: &Task, obstacle: Obstacle<'_>) -> String {
-        let name = |other| self.name(other, task);
+        let name =
+            |other: &Task| match self.unmerged(other).filter(|_| self.file(other).project == self.file(task).project) {
+                Some(place) => format!("{} ({place})", self.name(other, task)),
+                None if self.is_open(other) => self.name(other, task),
+                None => format!("{} (merged, but not in your worktree: pull or rebase)", self.name(other, task)),
+            };
         let through = |of: &Task| {
             if of.id == task.id { String::new() } else { format!("is part of {}, which ", self.name(of, task)) }
         };
@@ -184,6 +199,19 @@ impl Queue {
             Obstacle::Archived => "is in an archived file".to_owned(),
             Obstacle::Criterion => "is an acceptance criterion".to_owned(),
             Obstacle::Invalid => "has too many dependencies or parents".to_owned(),
+            Obstacle::Merged => "is ticked on the trunk".to_owned(),
+            Obstacle::Withdrawn(until) => {
+                format!("was ticked a moment ago, and is held back until {}", rfc3339(until.0))
+            }
+            Obstacle::Status { of }
+                if of.id == task.id
+                    && let Some(place) = self.unmerged(task) =>
+            {
+                format!("has the status {}: {place}", of.state.status)
+            }
+            Obstacle::Absent => {
+                format!("is not on your branch: {}", self.unmerged(task).unwrap_or_else(|| "pull or rebase".to_owned()))
+            }
             Obstacle::Status { of } => format!("{}has the status {}", through(of), of.state.status),
             Obstacle::Deferred { of, until: NEVER } => format!("{}is deferred", through(of)),
             Obstacle::Deferred { of, until } => format!("{}is deferred until {}", through(of), rfc3339(until.0)),
@@ -200,10 +228,10 @@ impl Queue {
     }
 
     /// Follows the first blocker of each task to the end of the chain, or around a cycle.
-    fn root_cause(&self, task: &Task, now: ClusterTime) -> Option<String> {
+    fn root_cause(&self, task: &Task, site: &Site, now: ClusterTime) -> Option<String> {
         let (mut chain, mut positions) = (vec![task], BTreeMap::from([(task.id, 0)]));
         let mut last = task;
-        while let Some(next) = self.common_obstacles(last, now).find_map(Obstacle::blocker) {
+        while let Some(next) = self.obstacles_at(last, Some(site), now).find_map(Obstacle::blocker) {
             if self.file(next).project != self.file(task).project {
                 break;
             }
@@ -248,7 +276,9 @@ fn kind_of(obstacle: Option<Obstacle<'_>>) -> &'static str {
         Some(Obstacle::Invalid) => "invalid",
         Some(Obstacle::Status { of }) if of.state.status == Status::InProgress => "in progress without a claim",
         Some(Obstacle::Status { of }) if of.state.status == Status::Review => "in review",
-        Some(Obstacle::Deferred { .. }) => "deferred",
+        Some(Obstacle::Deferred { .. } | Obstacle::Withdrawn(_)) => "deferred",
+        Some(Obstacle::Merged) => "merged",
+        Some(Obstacle::Absent) => "on other branches",
         Some(Obstacle::Claimed(_) | Obstacle::Reserved(..)) => "claimed",
         Some(Obstacle::Assigned(_)) => "assigned to others",
         Some(Obstacle::Status { .. } | Obstacle::Subtask(_) | Obstacle::Dependency { .. } | Obstacle::Order(_)) => {

@@ -6,11 +6,13 @@
 //! ```text
 //!   load, link   files -> outlines -> a graph of tasks; updated one task or one file at a time
 //!   ready        the definition of "ready"; everything below calls it
+//!   branches     what counts as finished on one branch, in the git workflow
 //!   choose       the best ready task for a worker, without visiting the blocked ones again
 //!   explain      reasons and task context in words
 //!   problems     cycles and bad references
 //! ```
 
+mod branches;
 mod choose;
 mod explain;
 mod link;
@@ -26,9 +28,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use zyflow_machine::id::RecordId;
-use zyflow_machine::record::Settings;
+use zyflow_machine::record::{Overlay, Settings};
 use zyflow_spec::{Convention, IdIndex, Section};
 
+pub use branches::Site;
 pub use choose::Request;
 pub use explain::{Context, Related, Row};
 pub use load::Touched;
@@ -52,6 +55,8 @@ pub struct Worker {
     pub holder: String,
     /// Distinguishes the workers with that name; may be empty.
     pub id: String,
+    /// Its branch.
+    pub site: Site,
 }
 
 /// Where to look for tasks.
@@ -65,6 +70,7 @@ pub struct Scope {
 
 #[derive(Debug, Default)]
 struct Project {
+    name: String,
     convention: Option<Convention>,
     settings: Settings,
     files: BTreeSet<RecordId>,
@@ -81,6 +87,7 @@ struct File {
     project: RecordId,
     path: Arc<str>,
     convention: Convention,
+    overlay: Option<Overlay>,
     is_archived: bool,
     is_one_task: bool,
     has_global_ids: bool,

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zyflow_machine::id::RecordId;
-use zyflow_machine::record::{Block, Extent, Record, RowKind, Settings, Ticket};
+use zyflow_machine::record::{Block, Extent, Overlay, Record, RowKind, Settings, Ticket};
 use zyflow_machine::view::{Stored, View};
 use zyflow_spec::{BlockKind, Content, Convention, Document, Item};
 
@@ -44,6 +44,8 @@ impl Queue {
                         loader.state(id, block, true)?;
                     }
                 }
+                // The overlay of a file.
+                Touched::State(id) if loader.queue.files.contains_key(&id) => loader.file(id)?,
                 Touched::State(_) => {}
             }
         }
@@ -74,19 +76,23 @@ struct Loader<'a, V> {
 
 impl<V: View> Loader<'_, V> {
     fn project(&mut self, id: RecordId) -> Result<(), V::Error> {
-        let convention = match self.view.get(id)?.as_ref().and_then(|stored| stored.record.as_ref()) {
+        let (name, convention) = match self.view.get(id)?.and_then(|stored| stored.record.clone()) {
             Some(Record::Project(project)) => {
-                project.policy.value.convention.as_ref().and_then(|text| text.parse().ok())
+                (project.name, project.policy.value.convention.and_then(|text| text.parse().ok()))
             }
-            _ => None,
+            _ => Default::default(),
         };
-        let is_parsed = self.queue.projects.get(&id).is_some_and(|project| project.convention == convention);
-        let project = self.queue.projects.entry(id).or_default();
-        (project.convention, project.settings) = (convention, Settings::read(self.view, id)?);
-        self.relink.insert(id);
-        if is_parsed {
+        let settings = Settings::read(self.view, id)?;
+        if self
+            .queue
+            .projects
+            .get(&id)
+            .is_some_and(|old| (&old.name, &old.convention, &old.settings) == (&name, &convention, &settings))
+        {
             return Ok(());
         }
+        let project = self.queue.projects.entry(id).or_default();
+        (project.name, project.convention, project.settings) = (name, convention, settings);
         self.view.children(RowKind::Change, id)?.into_iter().try_for_each(|(_, file)| self.file(file))
     }
 
@@ -109,6 +115,7 @@ impl<V: View> Loader<'_, V> {
         let starts: Vec<_> = outline.items.iter().map(|item| item.block).collect();
         let file = File {
             project: change.project,
+            overlay: if project.settings.git_workflow { Overlay::read(self.view, id)? } else { None },
             is_archived: zyflow_spec::is_archived(&change.path),
             path: change.path.into(),
             convention,
@@ -199,7 +206,9 @@ impl File {
     fn track(&mut self, Task { id, position, item, state, .. }: &Task) {
         if let Some(step) = item.step {
             self.open_steps.remove(&step);
-            self.open_steps.extend(state.holds_up_order().then_some((step, *id)));
+            // A worktree may lack the commit that finished the task.
+            let may_be_open = state.status.is_open() || self.overlay.is_some();
+            self.open_steps.extend((may_be_open && state.holds_up_order()).then_some((step, *id)));
         }
         let is_claimed = state.claim.is_some() && state.status.is_open();
         let extent = is_claimed.then(|| state.ticket.as_ref().map_or(Extent::Task, |ticket| ticket.extent));

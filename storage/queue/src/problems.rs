@@ -82,7 +82,7 @@ impl Queue {
     fn graph(&self, scope: &Scope) -> DiGraphMap<RecordId, ()> {
         let mut graph = DiGraphMap::new();
         for task in self.tasks_in(scope) {
-            for obstacle in self.common_obstacles(task, ClusterTime::default()) {
+            for obstacle in self.obstacles_at(task, None, ClusterTime::default()) {
                 graph.extend(obstacle.blocker().map(|blocker| (task.id, blocker.id)));
                 // All predecessors would make the graph quadratic.
                 if matches!(obstacle, Obstacle::Order(_)) {

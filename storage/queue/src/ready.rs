@@ -8,7 +8,7 @@ use zyflow_spec::Flaw;
 
 use crate::link::NESTING_MAX;
 use crate::task::{Task, person};
-use crate::{Queue, Scope, Worker};
+use crate::{Queue, Scope, Site, Worker};
 
 /// Why a task is not ready. `of` is the task itself or one of its ancestors.
 #[derive(Clone, Copy, Debug)]
@@ -25,6 +25,12 @@ pub(crate) enum Obstacle<'q> {
         until: ClusterTime,
     },
     Claimed(&'q Claim),
+    /// It is ticked on the trunk, although its status is open.
+    Merged,
+    /// A branch has just withdrawn its tick, perhaps only until this time.
+    Withdrawn(ClusterTime),
+    /// The worker's branch doesn't have its line.
+    Absent,
     Subtask(&'q Task),
     Dependency {
         of: &'q Task,
@@ -58,22 +64,28 @@ impl Queue {
     pub(crate) fn obstacles<'q>(
         &'q self,
         task: &'q Task,
-        worker: &Worker,
+        worker: &'q Worker,
         now: ClusterTime,
     ) -> impl Iterator<Item = Obstacle<'q>> {
-        self.common_obstacles(task, now).chain(self.restriction(task, worker, now))
+        self.obstacles_at(task, Some(&worker.site), now).chain(self.restriction(task, worker, now))
     }
 
-    /// The obstacles for all workers. They are computed lazily, so the first one is cheap.
-    pub(crate) fn common_obstacles<'q>(
+    /// The obstacles for all workers at a site, or with `None` at every site.
+    /// They are computed lazily, so the first one is cheap.
+    pub(crate) fn obstacles_at<'q>(
         &'q self,
         task: &'q Task,
+        site: Option<&'q Site>,
         now: ClusterTime,
     ) -> impl Iterator<Item = Obstacle<'q>> {
         let exclusion = self.exclusion(task);
         let temporary = exclusion.is_none().then(|| {
-            let inherited = self.lineage(task).flat_map(move |of| self.inherited(task, of, now));
-            availability(task, now).into_iter().chain(inherited).chain(self.open_subtasks(task).map(Obstacle::Subtask))
+            let inherited = self.lineage(task).flat_map(move |of| self.inherited(task, of, site, now));
+            availability(task, now)
+                .into_iter()
+                .chain(self.git_obstacle(task, site, now))
+                .chain(inherited)
+                .chain(self.open_subtasks(task, site).map(Obstacle::Subtask))
         });
         exclusion.into_iter().chain(temporary.into_iter().flatten())
     }
@@ -93,7 +105,13 @@ impl Queue {
     }
 
     /// The obstacles that `of` passes on to its subtasks.
-    fn inherited<'q>(&'q self, task: &'q Task, of: &'q Task, now: ClusterTime) -> impl Iterator<Item = Obstacle<'q>> {
+    fn inherited<'q>(
+        &'q self,
+        task: &'q Task,
+        of: &'q Task,
+        site: Option<&'q Site>,
+        now: ClusterTime,
+    ) -> impl Iterator<Item = Obstacle<'q>> {
         let is_ancestor = of.id != task.id;
         let is_stopped =
             is_ancestor && matches!(of.state.status, Status::Blocked | Status::Cancelled | Status::Archived);
@@ -101,15 +119,15 @@ impl Queue {
             of.state.deferred_until.filter(|until| now < *until).map(|until| Obstacle::Deferred { of, until });
         // An epic often lists its own parts as dependencies. That must not block those parts.
         let is_own_part = move |on: &Task| is_ancestor && self.lineage(on).any(|above| above.id == of.id);
-        let dependencies = self.dependencies(of).filter(move |on| self.is_open(on) && !is_own_part(on));
+        let dependencies = self.dependencies(of).filter(move |on| self.is_open_at(on, site) && !is_own_part(on));
         (is_stopped.then_some(Obstacle::Status { of }).into_iter())
             .chain(deferred)
             .chain(dependencies.map(move |on| Obstacle::Dependency { of, on }))
-            .chain(self.predecessors(of).map(Obstacle::Order))
+            .chain(self.predecessors(of, site).map(Obstacle::Order))
     }
 
     /// The open tasks that the implied order puts before this one, the nearest first.
-    fn predecessors<'q>(&'q self, task: &'q Task) -> impl Iterator<Item = &'q Task> {
+    fn predecessors<'q>(&'q self, task: &'q Task, site: Option<&'q Site>) -> impl Iterator<Item = &'q Task> {
         let steps =
             task.item.after.iter().rev().filter(|steps| !steps.is_empty() && self.project(task).settings.implied_order);
         let earlier = steps.flat_map(|steps| self.file(task).open_steps.range(steps.clone()).rev());
@@ -117,16 +135,18 @@ impl Queue {
         let is_later = move |on: &Task| {
             on.file == task.file && self.is_open(on) && task.item.step.is_some_and(|step| on.item.step >= Some(step))
         };
-        earlier.map(|(_, id)| &self.tasks[id]).filter(move |earlier| !self.dependencies(earlier).any(is_later))
+        earlier
+            .map(|(_, id)| &self.tasks[id])
+            .filter(move |earlier| self.holds_up(earlier, site) && !self.dependencies(earlier).any(is_later))
     }
 
     /// Looks through finished subtasks too, as they may have open ones.
-    fn open_subtasks<'q>(&'q self, task: &'q Task) -> impl Iterator<Item = &'q Task> {
+    fn open_subtasks<'q>(&'q self, task: &'q Task, site: Option<&'q Site>) -> impl Iterator<Item = &'q Task> {
         let mut pending = vec![task];
         std::iter::from_fn(move || {
             loop {
                 let next = pending.pop()?;
-                if next.id != task.id && self.is_open(next) {
+                if next.id != task.id && self.holds_up(next, site) {
                     return Some(next);
                 }
                 if next.id == task.id || next.state.status == Status::Done {

@@ -36,7 +36,7 @@ pub(crate) struct Schedule {
     /// Tasks that this node has just offered, and until when it expects their claims.
     pub(crate) offers: BTreeMap<RecordId, (Worker, ClusterTime)>,
     /// The id and the task of each worker's latest claim.
-    pub(crate) latest_claims: BTreeMap<Worker, (EventId, RecordId)>,
+    pub(crate) latest_claims: BTreeMap<(String, String), (EventId, RecordId)>,
 }
 
 impl Rank {
@@ -53,7 +53,7 @@ impl Schedule {
             self.offers.remove(&task.id);
         }
         if let Some(ticket) = &task.state.ticket {
-            let worker = Worker { holder: ticket.holder.clone(), id: ticket.worker.clone() };
+            let worker = (ticket.holder.clone(), ticket.worker.clone());
             let latest = self.latest_claims.entry(worker).or_insert((ticket.id, task.id));
             if latest.0 < ticket.id || latest.0 == ticket.id && ticket.is_from_queue {
                 *latest = (ticket.id, task.id);
@@ -92,13 +92,14 @@ impl Queue {
     /// Parks a task if no worker can have it, and returns whether it did.
     pub(crate) fn park_if_blocked(&mut self, id: RecordId, now: ClusterTime) -> bool {
         let task = &self.tasks[&id];
-        let (trigger, time) = match self.common_obstacles(task, now).next() {
+        let (trigger, time) = match self.obstacles_at(task, None, now).next() {
             None => return false,
             Some(Obstacle::Claimed(claim)) => (None, claim.until),
+            Some(Obstacle::Withdrawn(until)) => (Some(id), until),
             Some(Obstacle::Deferred { of, until }) => (Some(of.id), until),
             Some(Obstacle::Status { of }) => (Some(of.id), NEVER),
-            // An edit of another file can repair it.
-            Some(Obstacle::Invalid) => (Some(id), NEVER),
+            // A change of another file or of the overlay can end it.
+            Some(Obstacle::Invalid | Obstacle::Merged) => (Some(id), NEVER),
             Some(other) => (other.blocker().map(|blocker| blocker.id), NEVER),
         };
         self.schedule.remove(&self.files[&task.file], task);

@@ -91,9 +91,9 @@ impl State {
         }
     }
 
-    /// Whether later steps of an implied order wait for the task.
+    /// Whether later steps of an implied order wait for the task while it is open.
     pub(crate) fn holds_up_order(&self) -> bool {
-        self.status.is_open() && !self.urgency.is_optional && self.deferred_until.is_none()
+        !self.urgency.is_optional && self.deferred_until.is_none()
     }
 
     pub(crate) fn live_claim(&self, now: ClusterTime) -> Option<&Claim> {

@@ -26,7 +26,7 @@ struct World {
 
 /// `ann/2` is ann's worker 2.
 fn worker(name: &str) -> Worker {
-    Worker { holder: name.split('/').next().unwrap().to_owned(), id: name.to_owned() }
+    Worker { holder: name.split('/').next().unwrap().to_owned(), id: name.to_owned(), site: Site::default() }
 }
 
 fn set(task: RecordId, field: TaskField) -> Body {

@@ -10,6 +10,7 @@ mod distance;
 mod editors;
 mod files;
 mod flapping;
+mod git;
 mod hangs;
 mod identity;
 mod join;
@@ -56,6 +57,8 @@ fn main() -> anyhow::Result<()> {
         "log_cost" => log_cost::run(args)?,
         "overhead" => overhead::run(args)?,
         "propose_cost" => propose_cost::run(args),
+        "git" => git::run()?,
+        "twins" => git::twins(args)?,
         "queue" => queue::run(args)?,
         "races" => races::run(args)?,
         "rights" => rights::run(args)?,

@@ -15,7 +15,7 @@ impl From<Extension> for v1::Extension {
             offer: extension.offer.map(Into::into),
             extent: v1::Extent::from(extension.extent).into(),
             abandons: extension.abandons,
-            steps: extension.steps.into_iter().map(|step| v1::Step { step: Some(step.into()) }).collect(),
+            steps: extension.steps.into_iter().map(Into::into).collect(),
         }
     }
 }
@@ -38,13 +38,17 @@ impl TryFrom<v1::Extension> for Extension {
     }
 }
 
-impl From<Step> for step::Step {
+impl From<Step> for v1::Step {
     fn from(step: Step) -> Self {
-        match step {
+        let step = match step {
             Step::Configure { project, implied_order, strict_claims } => {
-                Self::Configure(step::Configure { project: project.to_u64(), implied_order, strict_claims })
+                Some(step::Step::Configure(step::Configure { project: project.to_u64(), implied_order, strict_claims }))
             }
-        }
+            Step::StartWithGit => Some(step::Step::StartWithGit(v1::Nothing {})),
+            // Only nodes propose it. The receiver refuses an empty step.
+            Step::Git(_) => None,
+        };
+        Self { step }
     }
 }
 
@@ -53,6 +57,7 @@ impl TryFrom<step::Step> for Step {
 
     fn try_from(step: step::Step) -> Result<Self, ConvertError> {
         Ok(match step {
+            step::Step::StartWithGit(_) => Self::StartWithGit,
             step::Step::Configure(step::Configure { project, implied_order, strict_claims }) => {
                 Self::Configure { project: record_id("project", project)?, implied_order, strict_claims }
             }

@@ -191,6 +191,21 @@ impl Memory for Store {
 }
 
 impl Store {
+    /// Deletes a closed store, as its texts are no merge bases after a change of workflow.
+    pub(crate) fn delete(dir: &Path) -> io::Result<()> {
+        for entry in fs_err::read_dir(dir)? {
+            let entry = entry?;
+            if entry
+                .file_name()
+                .to_str()
+                .is_some_and(|name| name.starts_with(DATABASE) || [BINDING_FILE, FOLDER_FILE].contains(&name))
+            {
+                fs_err::remove_file(entry.path())?;
+            }
+        }
+        Ok(())
+    }
+
     /// Opens or makes the folder, removes what an interrupted write left, and takes over what a release before the database stored.
     ///
     /// # Errors

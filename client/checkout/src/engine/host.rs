@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
 use tokio::sync::watch;
@@ -17,6 +18,7 @@ use crate::config::Config;
 use crate::git::{self, Git};
 use crate::globs::Globs;
 use crate::path::FilePath;
+use crate::repo::LiveFiles;
 use crate::scan::{Found, Scanned, Stamp, Walk, look, walk};
 use crate::sync::Parts;
 use crate::sync::host::{Clock, Disk, Host};
@@ -30,6 +32,7 @@ const KEEP_OF_FIRST_RELEASE: &str = "replaced";
 pub(super) struct Here {
     root: PathBuf,
     wishes: watch::Receiver<Wishes>,
+    only: Option<Arc<LiveFiles>>,
     seams: Seams,
 }
 
@@ -52,6 +55,7 @@ pub(super) fn open_parts(
     config: &Config,
     root: Root,
     wishes: watch::Receiver<Wishes>,
+    only: Option<Arc<LiveFiles>>,
     seams: Seams,
 ) -> Result<Parts<Here>, Error> {
     let in_root = || config.root.clone();
@@ -64,7 +68,15 @@ pub(super) fn open_parts(
     taken.map_err(|source| Error::Keep { root: in_root(), source })?;
     let watcher = make_watcher(&config.root, &seams);
     let disk = Folder { root, keep, watcher, party: Cell::default(), seams: seams.clone() };
-    Ok(Parts { host: Here { root: in_root(), wishes, seams }, disk, memory, git, clock: Now })
+    // Branches and commits don't concern ignored files.
+    let git = git.filter(|_| only.is_none());
+    Ok(Parts { host: Here { root: in_root(), wishes, only, seams }, disk, memory, git, clock: Now })
+}
+
+impl Here {
+    fn place(&self) -> Option<git::Place> {
+        git::Place::discover(&self.root).filter(|_| self.only.is_none())
+    }
 }
 
 impl Host for Here {
@@ -74,11 +86,15 @@ impl Host for Here {
     type Clock = Now;
 
     fn is_same_repository(&self, known: Option<&Git>) -> bool {
-        git::Place::discover(&self.root).as_ref() == known.map(Git::place)
+        self.place().as_ref() == known.map(Git::place)
     }
 
     fn open_repository(&self) -> Option<Git> {
-        git::Place::discover(&self.root).map(|place| open_git(place, &self.root, &self.seams))
+        self.place().map(|place| open_git(place, &self.root, &self.seams))
+    }
+
+    fn only(&self) -> Option<Arc<LiveFiles>> {
+        self.only.clone()
     }
 
     fn is_paused(&self) -> bool {

@@ -9,12 +9,10 @@ use tokio_util::sync::CancellationToken;
 
 use super::applied::Applied;
 use super::barrier::BARRIER;
-use super::claim::Claim;
 use super::host::{Here, open_parts};
-use super::{Error, Seams, Wishes, cloud};
+use super::{Checkout, Error, Wishes, cloud};
 use crate::beneath::Root;
 use crate::cluster::{Cluster, ClusterError};
-use crate::config::Config;
 use crate::status::CheckoutStatus;
 use crate::sync::flight::{Landed, Sent};
 use crate::sync::{Event, Rest, Rules};
@@ -22,8 +20,6 @@ use crate::sync::{Event, Rest, Rules};
 /// A running checkout.
 pub(super) struct Engine<C> {
     rules: Rules<C, Here>,
-    /// Held as long as this runs.
-    _claim: Claim,
     cluster: Arc<C>,
     author: Arc<str>,
     /// Commands on their way.
@@ -48,22 +44,16 @@ enum Next {
 
 impl<C: Cluster> Engine<C> {
     pub(super) fn open(
-        config: Config,
-        cluster: Arc<C>,
-        wishes: watch::Receiver<Wishes>,
-        status: watch::Sender<CheckoutStatus>,
-        seams: Seams,
+        Checkout { config, cluster, wishes, status, only, seams, .. }: Checkout<C>,
     ) -> Result<Self, Error> {
         let root = Root::open(&config.root).map_err(|source| Error::Root { root: config.root.clone(), source })?;
-        let claim = Claim::new(&config.root)?;
         let applied = Applied::new(cluster.applied(), cluster.edited(&config.project));
         let asked = *wishes.borrow();
-        let parts = open_parts(&config, root, wishes.clone(), seams)?;
+        let parts = open_parts(&config, root, wishes.clone(), only, seams)?;
         Ok(Self {
             author: config.author.as_str().into(),
             cloud_warning: cloud::warning(&config.root),
             rules: Rules::open(config, Arc::clone(&cluster), parts, asked)?,
-            _claim: claim,
             cluster,
             flights: JoinSet::new(),
             applied,
@@ -74,9 +64,9 @@ impl<C: Cluster> Engine<C> {
         })
     }
 
-    /// Runs until `stop`.
-    pub(super) async fn run(&mut self, stop: &CancellationToken) -> Result<(), Error> {
-        loop {
+    /// Runs until `stop`, or until `is_current` says that the workflow has changed.
+    pub(super) async fn run(&mut self, stop: &CancellationToken, is_current: impl Fn() -> bool) -> Result<(), Error> {
+        while is_current() {
             self.rules.step(Instant::now())?;
             self.rules.disk.party.set(None);
             for sent in self.rules.take_outbox() {

@@ -79,6 +79,8 @@ impl Bench {
             git_hold: Duration::from_secs(10),
             retry: Duration::from_millis(20),
             poll: Duration::from_millis(30),
+            hook_hold: Duration::ZERO,
+            stash_hold: Duration::ZERO,
             ..Timing::default()
         };
         let mut seams = Seams::default();

@@ -65,30 +65,30 @@ pub enum GitError {
 
 /// What git printed.
 #[derive(Debug)]
-pub(super) struct Answer {
+pub(crate) struct Answer {
     /// Its exit code; `None` = a signal ended it, which is also how it ends when it prints more than is read.
     code: Option<i32>,
-    pub(super) bytes: Vec<u8>,
+    pub(crate) bytes: Vec<u8>,
     complaint: String,
     command: String,
 }
 
 impl Answer {
     /// The bytes of an answer with exit code 0.
-    pub(super) fn success(self) -> Result<Vec<u8>, GitError> {
+    pub(crate) fn success(self) -> Result<Vec<u8>, GitError> {
         if self.code == Some(0) { Ok(self.bytes) } else { Err(self.refusal()) }
     }
 
     /// `None` where git says no by its exit code 1, without a complaint.
-    pub(super) fn found(self) -> Result<Option<Vec<u8>>, GitError> {
+    pub(crate) fn found(self) -> Result<Option<Vec<u8>>, GitError> {
         if self.code == Some(1) { Ok(None) } else { self.success().map(Some) }
     }
 
-    pub(super) fn is_refused(&self) -> bool {
+    pub(crate) fn is_refused(&self) -> bool {
         self.code.is_none_or(|code| code > 1)
     }
 
-    pub(super) fn is_cut(&self) -> bool {
+    pub(crate) fn is_cut(&self) -> bool {
         u64::try_from(self.bytes.len()).is_ok_and(|bytes| bytes >= ANSWER_BYTES_MAX)
     }
 
@@ -106,7 +106,7 @@ impl Answer {
 
 /// Asks git about one checkout.
 #[derive(Debug)]
-pub(super) struct Asker {
+pub(crate) struct Asker {
     root: PathBuf,
     program: OsString,
     answer_max: Duration,
@@ -114,18 +114,18 @@ pub(super) struct Asker {
 }
 
 impl Asker {
-    pub(super) fn new(root: &Path) -> Self {
+    pub(crate) fn new(root: &Path) -> Self {
         Self { root: root.to_owned(), program: "git".into(), answer_max: ANSWER_MAX, given_up: None }
     }
 
     /// Asks another program, and waits for it for so long.
     #[cfg(test)]
-    pub(super) fn use_program(&mut self, program: &Path, answer_max: Duration) {
+    pub(crate) fn use_program(&mut self, program: &Path, answer_max: Duration) {
         (self.program, self.answer_max) = (program.into(), answer_max);
     }
 
     /// What git answers to `args`, given `input`.
-    pub(super) fn ask(&mut self, args: &[&str], input: &[u8]) -> Result<Answer, GitError> {
+    pub(crate) fn ask(&mut self, args: &[&str], input: &[u8]) -> Result<Answer, GitError> {
         if let Some((until, error)) = &self.given_up {
             if Instant::now() < *until {
                 return Err(error.clone());

@@ -51,6 +51,8 @@ pub(super) struct File {
     pub(super) is_there: bool,
     /// What the last look found.
     pub(super) seen: Seen,
+    /// The digest of its bytes when it was last in agreement.
+    pub(super) agreed_digest: Option<[u8; 32]>,
     /// What is known of whoever writes to it.
     pub(super) writer: Writer,
     /// It is missed.
@@ -158,6 +160,7 @@ impl File {
             seen: Seen::default(),
             writer: Writer::default(),
             absence: None,
+            agreed_digest: None,
             jump: None,
             renderings: Renderings::new(),
             searched: Searched::default(),
@@ -437,7 +440,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         if local.is_some() && !matches!(side, Side::Live { .. }) {
             self.look_for_gone(now);
         }
-        let take = self.take_of(path);
+        let take = self.take_of(path).or_else(|| self.take_for_untouched(path, side, scanned.as_ref()?));
         let is_base = |file: &File| file.record.base().map(KnownText::text).as_deref() == local;
         let is_agreed_on = self.files.get(path).is_some_and(is_base);
         let is_moving = !is_agreed_on && !self.is_git_still();
@@ -614,6 +617,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     pub(super) fn settled(&mut self, path: &FilePath) {
         if let Some(file) = self.files.get_mut(path) {
             file.state = FileState::Synced;
+            file.agreed_digest = file.seen.digest;
             file.is_watched = true;
             file.jump = None;
             (file.writer.changed, file.writer.saved) = (Changed::default(), None);

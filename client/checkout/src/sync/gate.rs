@@ -56,6 +56,9 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         if self.host.is_paused() {
             return Some("paused by request".to_owned());
         }
+        if self.host.only().is_none() && self.cluster.uses_git(&self.config.project).unwrap_or(false) {
+            return Some("the project is switching to the git workflow".to_owned());
+        }
         if self.disk.place() != beneath::Place::Same {
             // A folder that was away has lost its watches.
             self.disk.forget(&self.config.root);

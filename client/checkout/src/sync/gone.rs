@@ -8,6 +8,7 @@
 //! | moved, as OpenSpec's archive does: the same text stands elsewhere | spreads after the grace, and counts as none of the many |
 //! | git took it away: a stash, a reset, another branch | held: git can bring it back (`taken`) |
 //! | a sparse checkout leaves it out | nothing: it is no deletion |
+//! | an untracked file with a colleague's edits | held: `git clean` may have removed it |
 //! | git can't say | held, and asked again |
 //!
 //! Each deletion is a command of its own, often too small for the cluster to make a rollback point with it. So once held ones are confirmed, the
@@ -172,7 +173,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     }
 
     /// Whether the text of a file that is gone stands elsewhere now. Looked for once per absence.
-    fn is_moved(&mut self, path: &FilePath) -> bool {
+    pub(super) fn is_moved(&mut self, path: &FilePath) -> bool {
         let Some(file) = self.files.get(path) else { return false };
         if let Some(is_moved) = file.absence.and_then(|absence| absence.is_moved) {
             return is_moved;

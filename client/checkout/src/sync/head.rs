@@ -290,7 +290,9 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     pub(super) fn text_at(&self, change: RecordId, revision: Revision) -> Past {
         let document = match self.cluster.document(change, Some(revision)) {
             Ok(document) => document.filter(|document| !document.deleted),
-            Err(error @ (ClusterError::Unavailable(_) | ClusterError::Read(_))) => return Err(error),
+            Err(error @ (ClusterError::Unavailable(_) | ClusterError::Read(_) | ClusterError::Refused(_))) => {
+                return Err(error);
+            }
             Err(ClusterError::NotKept(reason)) => {
                 tracing::debug!(%change, reason, "a past text can't be built on");
                 None

@@ -42,6 +42,11 @@ pub(crate) trait Host {
     /// Whether a person wants the checkout left alone now.
     fn is_paused(&self) -> bool;
 
+    /// In the git workflow, the files to sync.
+    fn only(&self) -> Option<std::sync::Arc<crate::repo::LiveFiles>> {
+        None
+    }
+
     /// What to do about a file. The model puts faults in the place of this.
     fn plan(&self, input: &Input<'_>) -> Step {
         plan(input)

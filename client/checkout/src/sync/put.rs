@@ -94,6 +94,14 @@ impl<C: Cluster, H: Host> Rules<C, H> {
 
     /// Whether the policy lets us write over what was scanned.
     fn may_write(&mut self, path: &FilePath, scanned: Option<&Scanned>) -> Result<(), String> {
+        if let Some(only) = self.host.only() {
+            only.check_write(path.as_str())?;
+        }
+        if let Some(scanned) = scanned.filter(|_| self.config.policy != WritePolicy::Off)
+            && let Some(reason) = self.why_hidden(path, scanned).map_err(|error| error.to_string())?
+        {
+            return Err(reason.to_owned());
+        }
         match self.config.policy {
             WritePolicy::Off => return Err(WRITING_IS_OFF.to_owned()),
             WritePolicy::Always => return Ok(()),

@@ -164,6 +164,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             self.project.globs = Globs::new(&record.files);
             let of_names = if self.files.ignores_case() { Globs::ignoring_case } else { Globs::new };
             self.project.looked_for = of_names(&record.files);
+            (self.project.globs.only, self.project.looked_for.only) = (self.host.only(), self.host.only());
             self.project.files = record.files;
             self.walks.read_all(now);
         }

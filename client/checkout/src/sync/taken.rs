@@ -4,7 +4,7 @@
 //! What git took once stays taken until the file is there again or somebody confirms its deletion: the stash may be dropped meanwhile, or
 //! HEAD move on.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -14,7 +14,7 @@ use super::file::File;
 use super::files::Mark;
 use super::host::{Host, Repository as _};
 use crate::cluster::Cluster;
-use crate::git::missing::{Verdict, judge};
+use crate::git::missing::{Missing, Verdict, judge};
 use crate::git::{GitError, LastSeen};
 use crate::path::FilePath;
 use crate::status::{FileState, LEFT_OUT};
@@ -39,12 +39,16 @@ pub(super) struct Taken {
     reasons: BTreeMap<FilePath, Reason>,
     /// What git said of files that are gone; void at its next trace.
     verdicts: BTreeMap<FilePath, Verdict>,
+    /// Missing files that git has never had.
+    untracked: BTreeSet<FilePath>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Reason {
     Stashed,
     LeftBehind,
+    /// Git has never had it, and it has a colleague's edits.
+    Delivered,
     /// Git gave no answer, and isn't asked again before that.
     Unknown(Instant, String),
 }
@@ -54,6 +58,7 @@ impl Taken {
     pub(super) fn came_back(&mut self, path: &FilePath) {
         self.reasons.remove(path);
         self.verdicts.remove(path);
+        self.untracked.remove(path);
     }
 
     /// Whether git is known to have taken a file, or may have.
@@ -77,7 +82,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     /// Who took a file away that is gone.
     pub(super) fn who_took(&mut self, path: &FilePath, now: Instant) -> Taker {
         match self.taken.reasons.get(path) {
-            Some(Reason::Stashed | Reason::LeftBehind) => return Taker::Git,
+            Some(Reason::Stashed | Reason::LeftBehind | Reason::Delivered) => return Taker::Git,
             Some(Reason::Unknown(until, _)) if now < *until => {
                 let until = *until;
                 self.ask_again(path, until);
@@ -86,6 +91,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             Some(Reason::Unknown(..)) | None => {}
         }
         let reason = match self.verdict(path) {
+            Ok(Verdict::Deleted) if self.is_delivered_copy(path) && !self.is_moved(path) => Reason::Delivered,
             Ok(Verdict::Deleted) => {
                 self.taken.reasons.remove(path);
                 return Taker::Person;
@@ -101,6 +107,12 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         tracing::info!(path = path.as_str(), ?reason, "the file is gone and not taken for deleted");
         self.taken.reasons.insert(path.clone(), reason);
         Taker::Git
+    }
+
+    /// `git clean` leaves no trace, so any such file may have been removed by it.
+    fn is_delivered_copy(&self, path: &FilePath) -> bool {
+        (self.host.only().is_some() || self.taken.untracked.contains(path))
+            && self.files.get(path).is_some_and(|file| file.record.wrote.is_some())
     }
 
     fn ask_again(&mut self, path: &FilePath, at: Instant) {
@@ -123,6 +135,9 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         let head = self.binding.head.as_ref();
         let gone: Vec<LastSeen> = gone.map(|path| self.head.last_seen(path, head).clone()).collect();
         let missing = git.missing(&gone)?;
+        self.taken.untracked.extend(
+            missing.iter().filter(|(_, missing)| **missing == Missing::default()).map(|(path, _)| path.clone()),
+        );
         self.taken.verdicts.extend(missing.iter().map(|(path, missing)| (path.clone(), judge(missing))));
         Ok(self.taken.verdicts.get(path).copied().unwrap_or(Verdict::Deleted))
     }
@@ -156,6 +171,9 @@ impl std::fmt::Display for Reason {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
             Self::Stashed => out.write_str("taken away by `git stash`, and back with `git stash pop`"),
+            Self::Delivered => {
+                out.write_str("removed here, perhaps by `git clean`, but it has a colleague's uncommitted edits")
+            }
             Self::LeftBehind => {
                 out.write_str("taken away by git when HEAD moved, and deleted by no commit of this branch")
             }

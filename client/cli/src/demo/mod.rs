@@ -17,6 +17,7 @@ mod editors;
 mod failover;
 mod file;
 mod frame;
+mod git;
 mod habits;
 mod latency;
 mod load;

@@ -76,6 +76,7 @@ impl Demo {
         frame.step("back to a point, and forward", self.roll_back()).await?;
         frame.step("kill the leader under load", self.kill_leader()).await?;
         frame.step("start it again", self.restart()).await?;
+        frame.step("a branch, and its merge", self.merge_a_branch()).await?;
         frame.step("verify", self.verify()).await
     }
 

@@ -232,6 +232,9 @@ pub struct NextArgs {
     /// Also claim it; if somebody else was quicker, claim the next one.
     #[arg(long)]
     pub(super) claim: bool,
+    /// Count the unmerged work of this branch as finished [default: that of the current worktree].
+    #[arg(long, value_name = "NAME")]
+    pub(super) branch: Option<String>,
     /// If nothing is ready, wait for a task: without limit, or for this long.
     #[arg(long, value_name = "TIME", num_args = 0..=1, default_missing_value = "3650d", value_parser = crate::options::duration)]
     pub(crate) wait: Option<Duration>,

@@ -2,11 +2,11 @@
 
 use serde::Serialize;
 use utoipa::ToSchema;
-use zyflow_api::v1::queue_answer;
 use zyflow_api::v1::queue_query::Question;
+use zyflow_api::v1::{self, queue_answer};
 use zyflow_machine::id::{ClusterTime, RecordId};
 use zyflow_machine::record;
-use zyflow_sdk::read::Answer;
+use zyflow_sdk::read::{Answer, Consistency};
 
 use super::query;
 use crate::comment::{self, Comment};
@@ -106,7 +106,7 @@ async fn read(caller: &Caller, id: Id, abandoned_by: Option<String>) -> Result<A
     let local = caller.workspace.as_ref().filter(|_| !context.documents.is_empty());
     Ok(task.map(|task| Detail {
         documents: local.and_then(|workspace| workspace.documents_beside(&task.change)).unwrap_or(context.documents),
-        task,
+        task: Task { unmerged: context.unmerged, ..task },
         claim_id: None,
         worker: Some(context.worker).filter(|worker| !worker.is_empty()),
         abandoned_by,
@@ -123,7 +123,22 @@ async fn read(caller: &Caller, id: Id, abandoned_by: Option<String>) -> Result<A
 }
 
 async fn context(caller: &Caller, task: RecordId) -> Result<Option<queue_answer::Context>> {
-    let answer = caller.client.queue(caller.read, query(caller, Question::Task(task.to_u64()))).await?;
+    // A weaker read must work without a quorum, which finding the site needs.
+    let needs_site = caller.read.at.is_none()
+        && matches!(caller.read.consistency, Consistency::Linearizable | Consistency::AtLeast(_));
+    let site = if needs_site { Box::pin(crate::git::site(caller, false)).await? } else { None };
+    context_at(caller, task, site).await
+}
+
+pub(crate) async fn context_at(
+    caller: &Caller,
+    task: RecordId,
+    site: Option<v1::Site>,
+) -> Result<Option<queue_answer::Context>> {
+    let answer = caller
+        .client
+        .queue(caller.read, v1::QueueQuery { site, ..query(caller, Question::Task(task.to_u64())) })
+        .await?;
     Ok(answer.and_then(|answer| answer.value.context))
 }
 

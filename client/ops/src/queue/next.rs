@@ -162,7 +162,8 @@ impl<'c> Search<'c> {
     }
 
     async fn ask(&self) -> Result<Answer<Box<v1::QueueAnswer>>> {
-        let query = v1::QueueQuery { question: Some(Question::Next(self.next.clone())), ..self.query.clone() };
+        let site = Box::pin(crate::git::site(self.caller, self.lost_races == 0)).await?;
+        let query = v1::QueueQuery { site, question: Some(Question::Next(self.next.clone())), ..self.query.clone() };
         match self.caller.client.queue(self.read, query).await? {
             Some(answer) => Ok(answer),
             None => Box::pin(self.ask_older_node()).await,

@@ -13,8 +13,9 @@ use zyflow_spec::{Expression, Op, Target};
 use super::{Priority, Status, TaskLocation, TaskPatch, check_title, edit_failure};
 use crate::caller::expecting;
 use crate::coordinator::Change;
+use crate::git::Edits;
 use crate::resolve::{Locator, Text};
-use crate::{Caller, Code, Commit, Failure, Result};
+use crate::{Caller, Code, Commit, Failure, Id, Result};
 
 /// A task to add.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
@@ -60,10 +61,49 @@ pub async fn add(caller: &Caller, task: NewTask, expect: Option<Revision>) -> Re
         }
         (file, _) => file?,
     };
+    if let Some(commit) = Box::pin(add_to_worktree(caller, &task, &file, expect)).await? {
+        return Ok(commit);
+    }
     let body = expecting(expect, &[file.change.id.0], file.edit(plan(caller, &task, &file.text).await?));
     let commit = caller.commit(body, &format!("change {}", file.change.path)).await?;
     let id = commit.new_id()?;
     Ok(commit.with(TaskLocation { id, change: file.change.path }))
+}
+
+/// Drafts the task on the caller's branch; `None` if no worktree has the file.
+async fn add_to_worktree(
+    caller: &Caller,
+    task: &NewTask,
+    file: &Text,
+    expect: Option<Revision>,
+) -> Result<Option<Commit<TaskLocation>>> {
+    let mut edits = Edits::default();
+    let Some(any) = file.text.tasks().next().map(|(part, ..)| part.row.id) else { return Ok(None) };
+    let Some(local) = edits.file(caller, file, any).await? else { return Ok(None) };
+    let target = match &task.after {
+        Some(after) => Target::After(Locator::new(caller, task.project.as_deref()).id(after).await?),
+        None => Target::Last,
+    };
+    local.apply(zyflow_spec::add_task(&local.lines, task.title.trim(), target, &local.convention))?;
+    let line = local.position(RecordId::ROOT).map(|at| local.lines[at].block.clone());
+    let path = &file.change.path;
+    edits.write_with(caller.commit(expecting(expect, &[file.change.id.0], super::guard(any)), path)).await?;
+    let identify = async {
+        let after = caller.after(edits.publish().await?);
+        let text = Text::read(&caller.client, after.read, Some(&file.change.project), path).await?.text;
+        let id = text.blocks.iter().filter(|part| Some(&part.block) == line.as_ref()).map(|part| part.row.id).max();
+        let id = Id(id.ok_or_else(|| {
+            Failure::new(Code::Precondition, format!("the new task was not reported: edit {path} directly"))
+        })?);
+        let NewTask { status, assignee, priority, due, labels, note, blocked_by, project, .. } = task.clone();
+        let (assignee, priority, due) = (assignee.map(Some), priority.map(Some), due.map(Some));
+        let fields = TaskPatch { status, assignee, priority, due, labels, blocked_by, note, ..TaskPatch::default() };
+        let mut remote = after;
+        remote.workspace = None;
+        let commit = super::update(&remote, super::Update { project, ..super::Update::new(id, fields) }).await?;
+        Ok(Some(Commit { created: vec![id.0], ..commit }.with(TaskLocation { id, change: path.clone() })))
+    };
+    Box::pin(identify).await.inspect_err(|_| edits.restore())
 }
 
 async fn add_with_file(caller: &Caller, task: &NewTask, project: &str) -> Result<Commit<TaskLocation>> {

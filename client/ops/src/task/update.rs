@@ -5,13 +5,14 @@ use utoipa::ToSchema;
 use zyflow_machine::command::{BlockOp, Body, TaskField};
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::record;
-use zyflow_spec::{Expression, Target};
+use zyflow_spec::{Block, Content, Expression, Target};
 
 use super::{Priority, Status, block_ops, check_title};
 use crate::caller::{expecting, group};
 use crate::coordinator::{Change, sync};
-use crate::queue::Lease;
-use crate::resolve::Locator;
+use crate::git::{Edits, LocalFile};
+use crate::queue::{self, Lease};
+use crate::resolve::{Locator, Text};
 use crate::{Caller, ClaimId, Code, Commit, Failure, Id, Result};
 
 /// Changes to a task. Omitted fields keep their values.
@@ -90,6 +91,8 @@ pub struct Update {
     pub patch: TaskPatch,
     /// Releases the caller's claims last.
     pub releases: bool,
+    /// The caller is a coding agent. In the git workflow, its `done` without a worktree becomes `review`.
+    pub needs_review: bool,
     /// Fails if a task has changed since this revision.
     pub expect: Option<Revision>,
 }
@@ -115,7 +118,7 @@ pub struct Updated {
     pub change: String,
     /// The revision of the update.
     pub revision: u64,
-    /// Set if the update finished another worker's task.
+    /// Set if the update finished another worker's task, or if only the worktree shows it so far.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub warning: Option<String>,
 }
@@ -134,45 +137,153 @@ pub async fn update(caller: &Caller, update: Update) -> Result<Commit<Vec<Update
         None => None,
     };
 
-    let (mut bodies, mut ids, mut updated) = (Vec::new(), Vec::new(), Vec::new());
+    let mut plan = Plan {
+        caller,
+        update: &update,
+        fields,
+        target,
+        edits: Edits::default(),
+        bodies: Vec::new(),
+        releases: Vec::new(),
+    };
+    let (mut ids, mut updated) = (Vec::new(), Vec::new());
     for name in &update.tasks {
         let task = locator.id(name).await?;
-        if ids.contains(&task) {
-            continue;
+        if !ids.contains(&task) {
+            let file = locator.file_of(task).await?;
+            let warning = Box::pin(plan.add(&file, task)).await?;
+            let (title, change) = (file.text.title_of(task), file.change.path.clone());
+            ids.push(task);
+            updated.push(Updated { id: Id(task), task: name.clone(), title, change, revision: 0, warning });
         }
-        let file = locator.file_of(task).await?;
-        bodies.extend(update.claim.as_ref().map(|lease| lease.command(caller, &file.text, task)).transpose()?);
-        let (ops, mark) = edit_line(&file.text, task, patch, target)?;
-        bodies.extend((!ops.is_empty()).then(|| file.edit(ops)));
-        bodies.extend((!fields.is_empty() || patch.claim_id.is_some()).then(|| Body::SetTask {
-            task,
-            expected: None,
-            fields: fields.clone(),
-            mark,
-        }));
-        bodies.extend(patch.comment.clone().map(|text| Body::Comment { task, text }));
-        bodies.extend(update.releases.then(|| Body::Release { task, holder: Some(caller.name.clone()) }));
-        ids.push(task);
-        let (title, change) = (file.text.title_of(task), file.change.path.clone());
-        let claim =
-            file.text.tasks().find(|(part, ..)| part.row.id == task).and_then(|(.., task)| task.claim.value.as_ref());
-        let finishes = patch.status.is_some_and(|status| !record::Status::from(status).is_open());
-        let warning = match claim.filter(|_| finishes && patch.claim_id.is_none()) {
-            Some(claim) => crate::queue::finish_warning(caller, task, claim).await?,
-            None => None,
-        };
-        updated.push(Updated { id: Id(task), task: name.clone(), title, change, revision: 0, warning });
     }
+    let Plan { mut edits, mut bodies, releases, .. } = plan;
     if bodies.is_empty() {
-        // An empty update still needs the permission to write.
-        bodies.extend(ids.iter().map(|&task| Body::SetTask { task, expected: None, fields: Vec::new(), mark: None }));
+        bodies.extend(ids.iter().copied().map(super::guard));
     }
-
-    let subject = format!("task {}", update.tasks.join(", "));
+    let (subject, extension) = (format!("task {}", update.tasks.join(", ")), caller.extension(patch.claim_id));
     let body = expecting(update.expect, &ids, group(bodies));
-    let commit = caller.commit_with(body, caller.extension(patch.claim_id), &subject).await?;
+    let mut commit = Box::pin(edits.write_with(caller.commit_with(body, extension.clone(), &subject))).await?;
+    match edits.publish().await {
+        Ok(revision) => {
+            commit.revision = commit.revision.max(revision);
+            for release in releases {
+                // The work is reported. A claim that can't be released expires.
+                commit.revision = caller
+                    .commit_with(release, extension.clone(), &subject)
+                    .await
+                    .map_or(commit.revision, |released| released.revision);
+            }
+        }
+        Err(Failure { message, .. }) => updated
+            .iter_mut()
+            .for_each(|task| task.warning = Some(format!("others don't see this worktree's edits yet: {message}"))),
+    }
     let revision = commit.revision.0;
     Ok(commit.with(updated.into_iter().map(|task| Updated { revision, ..task }).collect()))
+}
+
+struct Plan<'u> {
+    caller: &'u Caller,
+    update: &'u Update,
+    fields: Vec<TaskField>,
+    target: Option<Target<RecordId>>,
+    edits: Edits,
+    bodies: Vec<Body>,
+    /// The claims of ticked tasks end after the report, so that the queue never offers them in between.
+    releases: Vec<Body>,
+}
+
+impl Plan<'_> {
+    /// Plans the update of one task, and returns a warning.
+    async fn add(&mut self, file: &Text, task: RecordId) -> Result<Option<String>> {
+        let (caller, update) = (self.caller, self.update);
+        let (mut patch, mut target) = (update.patch.clone(), self.target);
+        let stored = file
+            .text
+            .tasks()
+            .find(|(part, ..)| part.row.id == task)
+            .map(|(.., fields)| fields.clone())
+            .unwrap_or_default();
+        let finishes = patch.status.is_some_and(|status| !record::Status::from(status).is_open());
+        let mut warning = match stored.claim.value.as_ref().filter(|_| finishes && patch.claim_id.is_none()) {
+            Some(claim) => queue::finish_warning(caller, task, claim).await?,
+            None => None,
+        };
+        let (is_others, rewrites) = (warning.is_some(), patch.title.is_some() || target.is_some());
+        let local =
+            if rewrites || patch.status.is_some() { self.edits.file_with(caller, file, task).await? } else { None };
+        let awaits_merge = if let Some(local) = local {
+            warning = warning.or_else(|| {
+                rewrites
+                    .then(|| format!("{} was edited in this worktree; others see that once it is merged", local.path))
+            });
+            let is_ticked = edit_worktree(local, task, patch.title.take(), target.take(), patch.status)?;
+            if is_ticked {
+                // The report sets the status. Repeating it makes a retry with the same claim id succeed.
+                patch.status = (stored.status.value == record::Status::Review).then_some(Status::Review);
+            }
+            is_ticked
+        } else if update.needs_review
+            && patch.status == Some(Status::Done)
+            && queue::context_at(caller, task, None).await?.is_some_and(|context| context.git_path.is_some())
+        {
+            patch.status = Some(Status::Review);
+            true
+        } else {
+            false
+        };
+        if awaits_merge && is_others && has_strict_claims(caller, &file.change.project).await? {
+            return Err(Failure::new(Code::Claimed, warning.unwrap_or_default()));
+        }
+
+        self.bodies.extend(update.claim.as_ref().map(|lease| lease.command(caller, &file.text, task)).transpose()?);
+        let (ops, mark) = edit_line(&file.text, task, &patch, target)?;
+        self.bodies.extend((!ops.is_empty()).then(|| file.edit(ops)));
+        let others = self.fields.iter().filter(|field| !matches!(field, TaskField::Status(_))).cloned();
+        let fields: Vec<_> =
+            patch.status.map(|status| TaskField::Status(status.into())).into_iter().chain(others).collect();
+        self.bodies.extend((!fields.is_empty() || patch.claim_id.is_some()).then_some(Body::SetTask {
+            task,
+            expected: None,
+            fields,
+            mark,
+        }));
+        self.bodies.extend(patch.comment.map(|text| Body::Comment { task, text }));
+        if awaits_merge {
+            let holder = stored
+                .claim
+                .value
+                .map(|claim| claim.holder)
+                .or_else(|| update.claim.as_ref().map(|_| caller.name.clone()));
+            self.releases.extend((holder.is_some() && !is_others).then_some(Body::Release { task, holder }));
+        } else if update.releases {
+            self.bodies.push(Body::Release { task, holder: Some(caller.name.clone()) });
+        }
+        Ok(warning)
+    }
+}
+
+async fn has_strict_claims(caller: &Caller, project: &str) -> Result<bool> {
+    let id = crate::resolve::project(&caller.client, caller.now(), project).await?.value.id;
+    Ok(crate::project::settings(caller, id).await?.is_some_and(|settings| settings.strict_claims))
+}
+
+/// Returns whether the file now shows the task as finished.
+fn edit_worktree(
+    file: &mut LocalFile,
+    task: RecordId,
+    title: Option<String>,
+    target: Option<Target<RecordId>>,
+    status: Option<Status>,
+) -> Result<bool> {
+    if let Some((title, at)) = title.zip(file.position(task)) {
+        file.lines[at].block = retitled(&file.lines[at].block, &title, &file.path)?;
+    }
+    if let Some(target) = target {
+        file.apply(zyflow_spec::move_task(&file.lines, task, target, &file.convention))?;
+    }
+    status.map_or(Ok(false), |status| file.set_status(task, status.into()))
 }
 
 /// The edits to the file, and the new mark if that is all it takes to show the new status.
@@ -183,8 +294,11 @@ fn edit_line(
     target: Option<Target<RecordId>>,
 ) -> Result<(Vec<BlockOp>, Option<String>)> {
     let mut ops = Vec::new();
-    if let Some(title) = patch.title.as_ref().filter(|title| **title != text.title_of(task)) {
-        ops.push(retitle(text, task, check_title(title)?)?);
+    if let Some(title) = patch.title.as_ref().filter(|title| **title != text.title_of(task))
+        && let Some(part) = text.blocks.iter().find(|part| part.row.id == task)
+    {
+        let Content { lead, text, .. } = retitled(&part.block, title, &text.path)?.content;
+        ops.push(BlockOp::SetText { block: task, kind: part.row.record.kind, lead, text });
     }
     if let Some(target) = target {
         ops.extend(block_ops(&text.path, zyflow_spec::move_task(&text.known(), task, target, &text.convention))?);
@@ -199,22 +313,19 @@ fn edit_line(
     Ok((ops, None))
 }
 
-fn retitle(text: &Change, task: RecordId, title: &str) -> Result<BlockOp> {
-    let op = text.blocks.iter().find(|part| part.row.id == task).and_then(|part| {
-        let (block, old) = (&part.row.record, part.block.plain_title());
-        if block.lead.starts_with("---") {
-            let content = zyflow_spec::reworded(&part.block, title)?
-                .pop()
-                .filter(|new| new.content.lead.starts_with("---"))?
-                .content;
-            return Some(BlockOp::SetText { block: task, kind: block.kind, lead: content.lead, text: content.text });
-        }
-        let is_plain = block.lead.ends_with('[') && !block.lead.contains('|') && !old.is_empty();
-        let (before, after) = block.text.value.rsplit_once(&*old).filter(|_| is_plain)?;
-        let text = format!("{before}{title}{after}");
-        Some(BlockOp::SetText { block: task, kind: block.kind, lead: block.lead.clone(), text })
-    });
-    op.ok_or_else(|| {
-        Failure::new(Code::Invalid, format!("this title is more than a plain line: edit it in {}", text.path))
-    })
+fn retitled(block: &Block, title: &str, path: &str) -> Result<Block> {
+    let (title, old, Content { lead, text, .. }) = (check_title(title)?, block.plain_title(), &block.content);
+    let content = if lead.starts_with("---") {
+        zyflow_spec::reworded(block, title)
+            .and_then(|mut new| new.pop())
+            .map(|new| new.content)
+            .filter(|new| new.lead.starts_with("---"))
+    } else {
+        let is_plain = lead.ends_with('[') && !lead.contains('|') && !old.is_empty();
+        text.rsplit_once(&*old)
+            .filter(|_| is_plain)
+            .map(|(before, after)| Content { text: format!("{before}{title}{after}"), ..block.content.clone() })
+    };
+    let refusal = || Failure::new(Code::Invalid, format!("this title is more than a plain line: edit it in {path}"));
+    Ok(Block { kind: block.kind, content: content.ok_or_else(refusal)? })
 }

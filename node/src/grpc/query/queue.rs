@@ -5,8 +5,8 @@ use zyflow_api::convert::record_id;
 use zyflow_api::v1::queue_query::{Next, Question};
 use zyflow_api::v1::{self, ErrorCode, query_response, queue_answer};
 use zyflow_machine::id::{ClusterTime, RecordId};
-use zyflow_machine::record::{Extent, Role, RowKind, Settings};
-use zyflow_queue::{Problem, ProblemKind, Queue, Related, Request, Scope, Worker};
+use zyflow_machine::record::{BranchId, Extent, Role, RowKind, Settings};
+use zyflow_queue::{Problem, ProblemKind, Queue, Related, Request, Scope, Site, Worker};
 use zyflow_storage::tables::{Tables, TablesError, TablesView};
 
 use super::Reader;
@@ -35,7 +35,7 @@ pub(super) fn answer(
     };
     let scope = reader.view.queue_scope(project, file, reader.sight.projects().map(AsRef::as_ref)).map_err(failed)?;
     let call = Call {
-        worker: Worker { holder: query.holder, id: looked.asker.worker(query.worker) },
+        worker: Worker { holder: query.holder, id: looked.asker.worker(query.worker), site: site(query.site) },
         may_claim: !is_past && scope.projects.iter().any(|id| looked.allowed.role(*id) >= Some(Role::Member)),
         scope,
         extent,
@@ -89,8 +89,8 @@ impl Call {
             Question::Problems(_) => answer.problems = queue.problems(&self.scope).into_iter().map(problem).collect(),
             Question::Settings(_) => {
                 let settings = self.scope.projects.first().map(|project| Settings::read(view, *project)).transpose()?;
-                answer.settings = settings.map(|Settings { implied_order, strict_claims, .. }| {
-                    queue_answer::Settings { implied_order, strict_claims }
+                answer.settings = settings.map(|Settings { implied_order, strict_claims, git_workflow, .. }| {
+                    queue_answer::Settings { implied_order, strict_claims, git_workflow }
                 });
             }
         }
@@ -124,11 +124,18 @@ impl Call {
             documents: context.documents,
             reasons: context.reasons,
             warnings: context.warnings,
+            unmerged: context.unmerged,
+            git_path: context.git_path,
             abandoned: context.is_abandoned,
             other_worker: context.ticket.as_ref().is_some_and(|ticket| !ticket.admits(&self.worker.id)),
             worker: context.ticket.map(|ticket| ticket.worker).unwrap_or_default(),
         })
     }
+}
+
+pub(super) fn site(site: Option<v1::Site>) -> Site {
+    let v1::Site { project, branch_id, branch, lacks } = site.unwrap_or_default();
+    Site { project, branch_id: BranchId(branch_id), branch, lacks: lacks.into_iter().collect() }
 }
 
 fn related(Related { id, name, status }: Related) -> queue_answer::Related {

@@ -46,4 +46,8 @@ pub enum Step {
         /// See [`crate::record::Settings`].
         strict_claims: Option<bool>,
     },
+    /// Gives the `git` workflow to the project that the body creates.
+    StartWithGit,
+    /// See [`super::GitUpdate`].
+    Git(super::GitUpdate),
 }

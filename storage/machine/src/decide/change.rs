@@ -173,7 +173,7 @@ pub(super) fn check_unchanged<V: View>(scratch: &Scratch<'_, V>, change: RecordI
 }
 
 /// A path must mean the same file below every checkout's root, and never one outside of it.
-fn check_path(path: &str) -> Result<(), Reject> {
+pub(super) fn check_path(path: &str) -> Result<(), Reject> {
     check("bytes of a path", path.len(), limits::PATH_BYTES_MAX)?;
     if path.contains(['\\', '\0']) || path.contains(char::is_control) {
         return Err(invalid("a path holds a backslash or a control character; its separator is `/`"));

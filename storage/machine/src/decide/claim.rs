@@ -12,7 +12,7 @@ use crate::id::{ClusterTime, RecordId};
 use crate::limits::{self, check};
 use crate::outcome::{CLAIM_ENDED, Reject};
 use crate::planted::{Bug, is_planted};
-use crate::record::{Attached, Claim, Extent, RowKind, Settings, TaskFields, Ticket};
+use crate::record::{Attached, Claim, Extent, RowKind, Settings, Status, TaskFields, Ticket};
 use crate::scratch::Scratch;
 use crate::signature::Signature;
 use crate::view::View;
@@ -119,11 +119,12 @@ pub(super) fn check_id<V: View>(
     let Some(id) = cause.extension.and_then(|extension| extension.claim_id) else { return Ok(()) };
     let stored = scratch.get(task)?.ok_or_else(|| not_found("task", task))?;
     let (_, fields) = task_of(&stored, task)?;
+    let is_finished = !fields.status.value.is_open() || fields.status.value == Status::Review && !sets.is_empty();
     let is_latest = ticket(scratch, task)?.is_some_and(|ticket| ticket.id == id);
     match &fields.claim.value {
         Some(_) if is_latest => Ok(()),
         // Finishing ends a claim, so this may be a retry.
-        None if is_latest && !fields.status.value.is_open() && sets.iter().all(|field| fields.has(field)) => Ok(()),
+        None if is_latest && is_finished && sets.iter().all(|field| fields.has(field)) => Ok(()),
         Some(other) if other.holds_at(cause.now) => Err(claimed(task, other).into()),
         Some(_) | None => Err(invalid(format!("{CLAIM_ENDED}, and task {task} is {}", fields.status.value)).into()),
     }

@@ -10,6 +10,7 @@ mod claim;
 mod edit;
 mod expect;
 mod forget;
+mod git;
 mod group;
 mod note;
 mod place;
@@ -77,10 +78,18 @@ pub(crate) fn decide_command<V: View>(
     check("steps of a command", steps.len(), limits::GROUP_COMMANDS_MAX)?;
     let created = decide(scratch, cause, body)?;
     for step in steps {
-        match *step {
+        match step {
             Step::Configure { project, implied_order, strict_claims } => {
-                project::configure(scratch, project, implied_order, strict_claims)?;
+                project::configure(scratch, *project, |settings| {
+                    settings.implied_order = implied_order.unwrap_or(settings.implied_order);
+                    settings.strict_claims = strict_claims.unwrap_or(settings.strict_claims);
+                })?;
             }
+            Step::StartWithGit if matches!(body, Body::CreateProject { .. }) => {
+                project::configure(scratch, created[0], |settings| settings.git_workflow = true)?;
+            }
+            Step::StartWithGit => return Err(invalid("only a new project can start with a workflow").into()),
+            Step::Git(update) => git::update(scratch, cause, update)?,
         }
     }
     if scratch.level() >= Level(5) {
@@ -97,6 +106,9 @@ fn decide<V: View>(scratch: &mut Scratch<'_, V>, cause: Cause<'_>, body: &Body) 
     {
         let sets = if let Body::SetTask { fields, .. } = body { &fields[..] } else { &[] };
         claim::check_id(scratch, cause, *task, sets)?;
+    }
+    if let Body::Edit { change, .. } | Body::MoveChange { change, .. } | Body::DeleteChange { change, .. } = body {
+        git::check_not_live(scratch, cause, *change)?;
     }
     match body {
         Body::CreateProject { name, files } => project::create_project(scratch, name, files),

@@ -38,17 +38,19 @@ pub(super) fn create_project<V: View>(
 pub(super) fn configure<V: View>(
     scratch: &mut Scratch<'_, V>,
     project: RecordId,
-    implied_order: Option<bool>,
-    strict_claims: Option<bool>,
+    edit: impl FnOnce(&mut Settings),
 ) -> Decided<(), V> {
+    announce_settings(scratch, project)?;
+    let mut settings = Settings::of(scratch.attached(project, Settings::KEY)?);
+    edit(&mut settings);
+    scratch.attach(project, Attached::Settings(settings))
+}
+
+/// Attachments have no events. This one tells watchers and checkouts that the project's rules have changed.
+pub(super) fn announce_settings<V: View>(scratch: &mut Scratch<'_, V>, project: RecordId) -> Decided<(), V> {
     let stored = known(scratch, RowKind::Project, project)?;
     let Some(Record::Project(now)) = &stored.record else { return Err(not_found("project", project).into()) };
-    let mut settings = Settings::of(scratch.attached(project, Settings::KEY)?);
-    settings.implied_order = implied_order.unwrap_or(settings.implied_order);
-    settings.strict_claims = strict_claims.unwrap_or(settings.strict_claims);
-    // Attachments have no events. This one tells watchers and the log that the project's rules have changed.
-    scratch.change(project, &stored, Fact::PolicySet(now.policy.value.clone()))?;
-    scratch.attach(project, Attached::Settings(settings))
+    Ok(scratch.change(project, &stored, Fact::PolicySet(now.policy.value.clone()))?)
 }
 
 pub(super) fn set_policy<V: View>(

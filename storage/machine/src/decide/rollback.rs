@@ -21,7 +21,9 @@ use crate::event::Fact;
 use crate::id::{RecordId, Revision};
 use crate::limits::{self, check};
 use crate::outcome::{Outcome, Reject, StaleField};
-use crate::record::{Block, Claim, Conflict, Record, RowKind, Settled, SettledBy, Settlement, Strategy, TaskFields};
+use crate::record::{
+    Attached, Block, Claim, Conflict, Overlay, Record, RowKind, Settled, SettledBy, Settlement, Strategy, TaskFields,
+};
 use crate::scratch::Scratch;
 use crate::view::{Changed, Stored, View};
 use std::collections::BTreeMap;
@@ -147,6 +149,12 @@ impl Rollback {
         id: RecordId,
         changed: Option<Changed>,
     ) -> Decided<(), V> {
+        // Reports say what branches have now, so they are not rolled back.
+        let (overlay, overlay_then) = (super::git::overlay(scratch, id)?, self.overlay_then(scratch, id)?);
+        let was_on_trunk = overlay_then.is_on_trunk;
+        if overlay.as_ref().is_some_and(|overlay| !overlay.is_on_trunk && !was_on_trunk) {
+            return Ok(());
+        }
         let mut deleted = None;
         if let Some(changed) = changed {
             self.note_stale(found, &changed);
@@ -161,8 +169,22 @@ impl Rollback {
             }
         }
         for changed in scratch.changed(RowKind::Block, id, self.to)? {
+            let is_withdrawn = changed.now.record.is_none() && overlay_then.drafts.contains(&changed.id);
+            if deleted.is_none() && overlay.as_ref().is_some_and(|overlay| is_withdrawn || overlay.governs(changed.id))
+            {
+                continue;
+            }
             self.note_stale(found, &changed);
-            found.add(&changed, of_block(&changed))?;
+            let mut facts = of_block(&changed);
+            if let Some((&(shown, own), Fact::BlockRestored { fields, .. })) =
+                overlay_then.shown.get(&changed.id).zip(facts.first_mut())
+            {
+                fields
+                    .iter_mut()
+                    .filter(|field| **field == TaskField::Status(shown))
+                    .for_each(|field| *field = TaskField::Status(own));
+            }
+            found.add(&changed, facts)?;
         }
         for changed in scratch.changed(RowKind::Conflict, id, self.to)? {
             self.note_stale(found, &changed);
@@ -173,6 +195,11 @@ impl Rollback {
             Some(changed) => Ok(found.add(&changed, vec![Fact::ChangeDeleted])?),
             None => Ok(()),
         }
+    }
+
+    fn overlay_then<V: View>(&self, scratch: &Scratch<'_, V>, change: RecordId) -> Decided<Overlay, V> {
+        let Some((id, _)) = scratch.attachment(change, Overlay::KEY)? else { return Ok(Overlay::default()) };
+        Ok(Overlay::of(scratch.get_at(id, self.to)?.as_deref().and_then(Attached::of).cloned()).unwrap_or_default())
     }
 
     fn note_stale(&self, found: &mut Found, changed: &Changed) {

@@ -76,7 +76,15 @@ pub(super) fn changes<V: View>(
     let is_last = |at: usize| !fields[at + 1..].iter().any(|later| discriminant(later) == discriminant(&fields[at]));
     let last = fields.iter().enumerate().filter(|(at, _)| is_last(*at)).map(|(_, field)| field);
     let changed: Vec<TaskField> = last.filter(|field| !now.has(field)).cloned().collect();
-    let mark = (shown != block.mark.value).then(|| shown.to_owned());
+    let mut mark = (shown != block.mark.value).then(|| shown.to_owned());
+    // In the git workflow a new mark is an edit that must be committed. Starting work is not worth that.
+    if mark.is_some()
+        && now.status.value.is_open()
+        && matches!(status, Status::InProgress | Status::Review)
+        && super::git::overlay(scratch, block.change)?.is_some()
+    {
+        mark = None;
+    }
     Ok(Change { fields: changed, mark })
 }
 

@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Record, RowKind, Ticket};
+use super::{Branch, Overlay, Record, RowKind, Ticket, Trunk, TrunkFile};
 use crate::id::RecordId;
 use crate::view::{Stored, View};
 
@@ -26,6 +26,14 @@ pub enum Attached {
     Settings(Settings),
     /// Of a task.
     Ticket(Ticket),
+    /// Of a project.
+    Trunk(Trunk),
+    /// Of a project.
+    Branch(Branch),
+    /// Of a change.
+    TrunkFile(TrunkFile),
+    /// Of a change.
+    Overlay(Box<Overlay>),
 }
 
 impl Attached {
@@ -35,6 +43,10 @@ impl Attached {
         match self {
             Self::Settings(_) => Settings::KEY.to_vec(),
             Self::Ticket(_) => Ticket::KEY.to_vec(),
+            Self::Trunk(_) => Trunk::KEY.to_vec(),
+            Self::Branch(branch) => branch.id.key(),
+            Self::TrunkFile(_) => TrunkFile::KEY.to_vec(),
+            Self::Overlay(_) => Overlay::KEY.to_vec(),
         }
     }
 
@@ -44,7 +56,11 @@ impl Attached {
         if let Some(Record::Attachment(attachment)) = &stored.record { Some(&attachment.value) } else { None }
     }
 
-    pub(super) fn read<V: View>(view: &V, owner: RecordId, key: &[u8]) -> Result<Option<Self>, V::Error> {
+    /// Reads an attachment.
+    ///
+    /// # Errors
+    /// If the view can't be read.
+    pub fn read<V: View>(view: &V, owner: RecordId, key: &[u8]) -> Result<Option<Self>, V::Error> {
         let Some(id) = view.find(RowKind::Attachment, owner, key)? else { return Ok(None) };
         Ok(view.get(id)?.as_deref().and_then(Self::of).cloned())
     }
@@ -58,6 +74,8 @@ pub struct Settings {
     pub implied_order: bool,
     /// A command can't finish a task that another worker has claimed.
     pub strict_claims: bool,
+    /// The workflow is `git`, and not `live`.
+    pub git_workflow: bool,
 }
 
 impl Settings {

@@ -83,6 +83,8 @@ impl<C: Cluster> Copy<C> {
         } else {
             Timing::default()
         };
+        // The model checks what happens once these holds are over.
+        let timing = Timing { hook_hold: Duration::ZERO, stash_hold: Duration::ZERO, ..timing };
         let config = Config {
             root: ROOT.into(),
             project: "p".to_owned(),

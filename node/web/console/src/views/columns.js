@@ -101,6 +101,7 @@ function Card({ task, ready, now, mayMove, onKeyDown }) {
     <${Link} class="card" to=${{ task: id }} data-task=${id} draggable=${Boolean(mayMove)} onDragStart=${drag} onKeyDown=${onKeyDown}>
       <span class="hint">${text(shortName(task.change), 40)} ${text(task.number, 20)}</span>
       <span class="title">${text(task.title)}</span>
+      ${task.unmerged && html`<span class="hint">${text(task.unmerged.replaceAll('`', ''), 120)}</span>`}
       <span class="tags">
         ${ready?.has(id) && (status === 'todo' || (status === 'in-progress' && !holder)) && html`<span class="tag">${status === 'todo' ? t('Ready') : t('Abandoned')}</span>`}
         ${holder && html`<span class="tag working" title=${t('Claimed until {0}', when(claim.until))}>● ${text(holder, 40)}</span>`}
