@@ -61,7 +61,9 @@ impl<V: View> Project<'_, V> {
         }
         for GitFile { path, base, text, problem } in report.files.iter().filter(|file| present.contains(&file.path)) {
             let mut file = earlier.remove(path).filter(|file| file.id.is_some_and(|id| !self.updated.contains(&id)));
-            let digest = |file: &File| hash(&format!("{base:?}{text:?}{}", crate::file::print(&file.trunk)));
+            let digest = |file: &File| {
+                hash(&format!("{text:?}{:?}", base.as_ref().map(|base| (base, crate::file::print(&file.trunk)))))
+            };
             let is_unchanged = file.as_ref().is_some_and(|file| file.overlay.work[&id].digest == digest(file));
             let Some(text) = text.as_ref().filter(|_| problem.is_none() && !is_unchanged) else {
                 branch.changes.extend(file.and_then(|file| file.id));

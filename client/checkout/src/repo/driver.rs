@@ -16,7 +16,7 @@ use super::{COPIES, Error, Link, Marker, Result, Session};
 use crate::beneath::{Place, Root};
 use crate::sync::Wishes;
 use crate::watch::Mode;
-use crate::{CheckoutStatus, Cluster, ClusterError, Config, Offline, WritePolicy};
+use crate::{CheckoutStatus, Cluster, ClusterError, Config, Offline, Touched, WritePolicy};
 use ignored::Ignored;
 use pass::Passes;
 
@@ -146,6 +146,7 @@ impl<C: Cluster> Driver<C> {
             (self.copies, self.rescan_at) = (Copies::default(), Instant::now() + RESCAN);
             passes.watches.invalidate();
         }
+        let applied = *self.cluster.applied().borrow();
         passes.run(is_poll || is_asked).await?;
         self.ignored.update(passes, &self.config, &self.cluster, &self.wishes).await;
         (self.status.files, self.status.notes) = passes.status();
@@ -158,7 +159,7 @@ impl<C: Cluster> Driver<C> {
         }
         self.status.notes.extend(self.status.remembers.clone());
         if is_poll && self.status.remembers.is_none() {
-            (self.status.forgotten, self.status.applied) = (forgotten, *self.cluster.applied().borrow());
+            (self.status.forgotten, self.status.applied) = (forgotten, applied);
         }
         let Mode::Polling(reason) = passes.watches.watcher.mode() else { return Ok(true) };
         self.status.notes.push(format!("files are read every {} s: {reason}", RETRY.as_secs()));
@@ -168,6 +169,13 @@ impl<C: Cluster> Driver<C> {
 
     fn publish(&self) {
         self.published.send_replace(self.ignored.add_to(self.status.clone()));
+    }
+
+    /// Whether the cluster has changed anything that a pass reads, since the last poll.
+    fn has_news(&self) -> bool {
+        !matches!(self.cluster.touched(self.status.applied), Touched::Changes { changes, .. } if changes.is_empty())
+            || self.cluster.forgetting().0 != self.status.forgotten
+            || !self.cluster.uses_git(&self.config.project).unwrap_or(true)
     }
 
     /// Waits until a pass is due.
@@ -188,7 +196,9 @@ impl<C: Cluster> Driver<C> {
                     quiet_at = Some(latest.min(Instant::now() + quiet));
                 }
                 () = sleep_until(quiet_at.unwrap_or(*poll_at)) => return,
-                Ok(()) = applied.changed(), if !has_news => (has_news, *poll_at) = (true, (Instant::now() + AFTER_NEWS).min(*poll_at)),
+                Ok(()) = applied.changed(), if !has_news => if self.has_news() {
+                    (has_news, *poll_at) = (true, (Instant::now() + AFTER_NEWS).min(*poll_at));
+                },
                 () = self.ignored.changed() => self.publish(),
             }
         }

@@ -82,6 +82,10 @@ impl<L: Link> Worktree<L> {
                 // A shallow clone has no older commits, but it has their work.
                 Some((id, _)) if !second_parents.contains_key(&**id) => break,
                 Some((id, _)) if !is_lacking(id) => {}
+                // The first milestone is whichever commit was the tip, even if it changed no task.
+                Some((id, _))
+                    if *number == 0
+                        && git.run_on(&["rev-list", "-1", id, &head], &self.session.folders)?.is_empty() => {}
                 None if self.session.snapshot.is_shallow && self.session.trunk.relation == Relation::Same => break,
                 Some(_) | None => lacks.push(*number),
             }
