@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # Builds zyflow and zyflowd with profile-guided optimisation and copies them to a folder: `./x pgo` calls it, with the environment of its builds.
-# A first build counts what it executes under the benchmarks and the demo; the second is optimised by these counts (docs/figures.md#pgo).
+# A first build counts what it executes under the benchmarks and the demo; the second is optimised by these counts.
 # The programs of further packages can be built with them, from the same libraries.
 set -euo pipefail
 out="${1:?usage: pgo.sh FOLDER [PACKAGE...]}"

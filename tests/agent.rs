@@ -135,7 +135,7 @@ async fn a_laptop_syncs_without_being_a_node() -> anyhow::Result<()> {
 
     // A folder has one keeper.
     let folder = ann.files.to_str().context("UTF-8")?;
-    check(&harness.zyflow(&["--node", "1", "checkout", "add", folder, "--project", "demo"])?, 1, &["bound already"]);
+    check(&harness.zyflow(&["--node", "1", "checkout", "add", folder, "--project", "demo"])?, 1, &["already bound"]);
     check(&harness.zyflow(&["--node", "1", "--yes", "checkout", "remove", folder])?, 0, &["removed"]);
 
     // The node that it follows goes: another one is there.
@@ -203,7 +203,11 @@ async fn the_breaker_of_each_node_is_shown_and_can_be_reset() -> anyhow::Result<
     // The agent goes on with the second node, so nothing but the command closes the breaker of the first.
     harness.cluster.kill(1).await?;
     until("the first node has failed", || breakers() == ["half-open", "closed", "closed"]).await?;
-    check(&ann.zyflow(&["agent", "status"])?, 0, &[&format!("{}: the breaker is half-open", endpoints[0])]);
+    check(
+        &ann.zyflow(&["agent", "status"])?,
+        0,
+        &[&format!("{}: the last connection failed, so its circuit breaker is half-open", endpoints[0])],
+    );
     check(&ann.zyflow(&["agent", "reset-breakers"])?, 0, &[&endpoints[0], "half-open"]);
     assert_eq!(breakers(), ["closed"; 3]);
 

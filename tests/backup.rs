@@ -221,7 +221,7 @@ fn refuses(harness: &Harness, dest: &str, node: &NewNode, newest: u64) -> anyhow
     check(&zyflow(None, &["backup", "verify", dest])?, 1, &[&["E-BACKUP"], &flipped[..]].concat());
     refused(&node.restore(dest, &[])?, &flipped);
     std::fs::write(&object, &good[..good.len() - 1])?;
-    refused(&node.restore(dest, &[])?, &["000002.zybackup", "cut short"]);
+    refused(&node.restore(dest, &[])?, &["000002.zybackup", "truncated"]);
     std::fs::write(&object, &good)?;
     Ok(())
 }

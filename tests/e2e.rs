@@ -92,7 +92,7 @@ fn bad_input_is_told(harness: &Harness) -> anyhow::Result<()> {
     let free = harness.folder().join("free");
     std::fs::create_dir(&free)?;
     check(&add(free.to_str().context("a UTF-8 path")?)?, 3, &["nowhere"]);
-    check(&add("/usr")?, 2, &["/usr belongs to the system", "--yes"]);
+    check(&add("/usr")?, 2, &["/usr is a system folder", "--yes"]);
 
     let profile = harness.cluster.layout().dir().join("broken.toml");
     let good = std::fs::read_to_string(harness.cluster.layout().profile())?;

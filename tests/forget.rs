@@ -78,7 +78,7 @@ async fn a_secret_is_forgotten_everywhere() -> anyhow::Result<()> {
     // One node is away.
     harness.cluster.stop_node(3).await?;
     let unknown = told(&harness, &["forget", "--dry-run"], "nobody-has-this")?;
-    check(&unknown, 5, &["no node that answered has that text", "node 3 can't be asked"]);
+    check(&unknown, 5, &["no node that answered has that text", "node 3 is unreachable"]);
     let asked = ["forget", "--yes", "--backup", path(&backup)?, "--timeout", "5s"];
     check(
         &told(&harness, &asked, &format!("{SECRET}\r\n"))?,

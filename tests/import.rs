@@ -171,7 +171,7 @@ async fn what_the_cluster_would_reject_is_refused_before_anything_is_written() -
     // A status that is set apart from the text can wait until the project allows it.
     std::fs::write(&issues, ISSUES)?;
     let said = import_into(&harness, "shop", &issues, &[])?;
-    check(&said, 0, &["tasks that stay todo, because project shop allows no step from there to in-progress: 1"]);
+    check(&said, 0, &["tasks that stay todo, because project shop forbids the transition to in-progress: 1"]);
     assert_eq!(assigned(&harness, "imported-beads")?[0], "Write the index: ann");
     assert_eq!(counts(&import_into(&harness, "shop", &issues, &[])?)?, [[0, 0, 3, 0]]);
     check(&harness.zyflow(&["project", "policy", "shop", "--allow", "todo=done,in-progress"])?, 0, &[]);
@@ -343,8 +343,8 @@ async fn a_folder_joins_step_by_step() -> anyhow::Result<()> {
     assert_eq!(text(&file), "- [ ] 1.1 Pack the books\n", "one way");
 
     check(&harness.zyflow(&["--yes", "checkout", "remove", folder])?, 0, &[]);
-    check(&add(&["--dry-run"])?, 0, &["waits: another text in the cluster", "whose text counts: 1"]);
-    check(&add(&["--dry-run", "--take", "cluster"])?, 0, &["written over", "replaced by others: 1"]);
+    check(&add(&["--dry-run"])?, 0, &["waits: another text in the cluster", "need a decision: 1"]);
+    check(&add(&["--dry-run", "--take", "cluster"])?, 0, &["written over", "would be overwritten: 1"]);
     check(&add(&["--take", "cluster"])?, 0, &[]);
     until("both ways", || text(&file) == "- [x] 1.1 Pack the books\n").await?;
     Ok(())

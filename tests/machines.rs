@@ -25,7 +25,7 @@ fn the_page_leads_from_empty_machines_to_a_cluster() -> anyhow::Result<()> {
     let (pages, out) = (folder.path().join("pages"), folder.path().join("out"));
     zyflow_tests::pages::write(&pages)?;
     run(Command::new(here.join("../deploy/package.sh"))
-        .arg("0.1.0")
+        .arg(env!("CARGO_PKG_VERSION"))
         .args([&programs, &pages, &out])
         .arg("deb")
         .env("DPKG_DEB_COMPRESSOR_LEVEL", "1"))?;

@@ -55,7 +55,7 @@ make_machine() { # number
   ip -n "$net-$id" addr add "10.0.0.$id/24" dev eth0
   ip -n "$net-$id" link set eth0 up
   copy_of "$own" "$work/base/upper:/"
-  cp "$package" "$own/disk/zyflow_0.1.0_amd64.deb"
+  cp "$package" "$own/disk/zyflow_0.1.2_amd64.deb"
   mkdir "$groups/$net-$id"
   (
     echo "$BASHPID" >"$groups/$net-$id/cgroup.procs"
@@ -131,7 +131,7 @@ on "Ann's machine" 'until grep -rq "try it" plans; do sleep 0.1; done; systemctl
 on 10.0.0.1 'until zyflow task list --status done | grep "try it"; do sleep 0.1; done'
 
 # An update restarts the node if all others are well, and only then.
-update='apt-get install -y -qq --reinstall ./zyflow_0.1.0_amd64.deb'
+update='apt-get install -y -qq --reinstall ./zyflow_0.1.2_amd64.deb'
 process() { on 10.0.0.3 'systemctl show --property MainPID zyflowd'; }
 before=$(process)
 on 10.0.0.2 'systemctl stop zyflowd'

@@ -17,6 +17,7 @@ mod join;
 mod keys;
 mod machines;
 mod manifests;
+mod manual;
 mod mcp;
 mod membership;
 mod operations;

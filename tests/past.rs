@@ -99,7 +99,7 @@ fn moments_that_there_are_not_are_told(harness: &Harness) -> anyhow::Result<()> 
     let at = |moment: &str| harness.zyflow(&["--at", moment, "task", "list"]);
     check(&at("99999999")?, 3, &["E-REVISION", "has not been applied"]);
     check(&at("1990-01-01T00:00:00Z")?, 3, &["E-REVISION", "the oldest revision is"]);
-    check(&at("2990-01-01T00:00:00Z")?, 3, &["E-REVISION", "lies in the future"]);
+    check(&at("2990-01-01T00:00:00Z")?, 3, &["E-REVISION", "is in the future"]);
     check(&at("before-relaese")?, 3, &["E-NOT-FOUND", "did you mean `before-release`"]);
     check(&at("")?, 2, &["invalid moment"]);
     check(&harness.zyflow(&["log", "--from", "99999999"])?, 3, &["E-REVISION"]);

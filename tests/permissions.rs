@@ -1,4 +1,4 @@
-//! The table in docs/rights.md, tried: everybody makes every call on a real node, and what happens is what the table says.
+//! The table in permissions/matrix.md, tried: everybody makes every call on a real node, and what happens is what the table says.
 //!
 //! A call that isn't in the table fails the test, so a new one needs its line. Who may do nothing at all isn't in the table: whoever has no
 //! certificate or a wrong one, and whoever lost what they had.
@@ -40,7 +40,7 @@ struct Row {
 }
 
 fn table() -> anyhow::Result<Vec<Row>> {
-    let path = std::path::Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("../docs/rights.md");
+    let path = std::path::Path::new(&std::env::var("CARGO_MANIFEST_DIR")?).join("permissions/matrix.md");
     let page = std::fs::read_to_string(path)?;
     let head = page.lines().find(|line| line.contains("reader of one project")).context("the table's head")?;
     let split =
@@ -245,11 +245,11 @@ async fn everybody_may_do_what_the_table_says() -> anyhow::Result<()> {
             }
         }
     }
-    assert!(wrong.is_empty(), "not as docs/rights.md says:\n{}", wrong.join("\n"));
+    assert!(wrong.is_empty(), "not as permissions/matrix.md says:\n{}", wrong.join("\n"));
     let tried: BTreeSet<&str> = rows.iter().flat_map(|row| row.calls.iter().map(String::as_str)).collect();
     let forgotten: Vec<_> =
         CALLS.iter().filter(|call| !tried.contains(call.path) && !call.path.contains(".Propose/")).collect();
-    assert!(forgotten.is_empty(), "docs/rights.md has no line for {forgotten:?}");
+    assert!(forgotten.is_empty(), "permissions/matrix.md has no line for {forgotten:?}");
     metrics_need_a_token_where_the_configuration_says_so(world).await
 }
 

@@ -322,6 +322,23 @@ fn documents_name_only_files_that_are_there() {
 }
 
 #[test]
+fn links_name_only_sections_that_exist() {
+    let anchor = |heading: &str| heading.trim_start_matches(['#', ' ']).to_lowercase().replace(' ', "-");
+    let mut violations = Vec::new();
+    for file in files().iter().filter(|file| has_extension(file, "md") || has_extension(file, "rs")) {
+        for (page, section) in read(file).split(['(', ')', ' ', '\n']).filter_map(|word| word.split_once(".md#")) {
+            let page = root().join("docs").join(page.rsplit('/').next().unwrap_or_default()).with_extension("md");
+            let Ok(text) = std::fs::read_to_string(page) else { continue };
+            let section = section.split(|c: char| !c.is_alphanumeric() && c != '-').next().unwrap_or_default();
+            if !text.contains(&format!("id=\"{section}\"")) && !text.lines().any(|line| anchor(line) == section) {
+                violations.push(format!("{file} links to #{section}"));
+            }
+        }
+    }
+    assert_none("sections", &violations);
+}
+
+#[test]
 fn every_shipped_part_is_on_the_page_that_draws_the_map() {
     let map = read("ARCHITECTURE.md");
     let missing: Vec<String> =
@@ -338,4 +355,14 @@ fn the_readme_quotes_figures_word_for_word() {
     assert!(!quotes.is_empty(), "the README links to no figure");
     let reworded: Vec<_> = quotes.into_iter().filter(|quote| !figures.contains(quote)).map(str::to_owned).collect();
     assert_none("docs/figures.md does not say", &reworded);
+}
+
+#[test]
+fn released_metrics_keep_their_names() {
+    let code: String =
+        sources().filter(|(file, _)| file.starts_with("node/src/telemetry/")).map(|(_, text)| text).collect();
+    let released = read("tests/compat/metrics.txt");
+    let missing: Vec<_> =
+        released.lines().map(|name| format!("\"{name}\"")).filter(|name| !code.contains(name)).collect();
+    assert_none("dashboards and alerts use these", &missing);
 }

@@ -244,7 +244,7 @@ fn dev_says_why_a_node_does_not_start() {
     assert_eq!(output.status.code(), Some(1), "{}", stderr(&output));
     assert!(
         stderr(&output)
-            .contains("E-DEV: the data folder of node 1 can't be made: /bin/false ended with exit status: 1"),
+            .contains("E-DEV: cannot create the data folder of node 1: /bin/false ended with exit status: 1"),
         "{}",
         stderr(&output)
     );

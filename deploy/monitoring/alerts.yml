@@ -7,18 +7,18 @@ groups:
         expr: up{job="zyflow"} == 0
         for: 5m
         annotations:
-          summary: "{{ $labels.instance }} doesn't answer. The cluster goes on while a majority does."
+          summary: "{{ $labels.instance }} is down. The cluster keeps working while a majority is up."
 
       - alert: ZyflowNoLeader
         expr: max(zyflow_raft_has_leader) == 0 or absent(zyflow_raft_has_leader)
         for: 1m
         annotations:
-          summary: "No node leads: nothing can be changed. A majority of the nodes is down or can't reach each other."
+          summary: "There is no leader, so writes fail. A majority of the nodes is down or can't reach each other."
 
       - alert: ZyflowLeaderChangesOften
         expr: max(increase(zyflow_raft_leader_changes_total[15m])) > 5
         annotations:
-          summary: "Another node began to lead {{ $value | humanize }} times in 15 minutes. Writers wait about a second each time."
+          summary: "The leader changed {{ $value | humanize }} times in 15 minutes. Writers wait about a second each time."
 
       - alert: ZyflowSlowDisk
         expr: histogram_quantile(0.99, sum by (instance, le) (rate(zyflow_log_fsync_duration_seconds_bucket[5m]))) > 0.1
@@ -30,7 +30,7 @@ groups:
         expr: predict_linear(zyflow_disk_free_bytes[6h], 86400) < 0 or zyflow_disk_free_bytes < 1e9
         for: 10m
         annotations:
-          summary: "The disk of {{ $labels.instance }} is full within a day. The node then lets another one lead, and stops in the end."
+          summary: "The disk of {{ $labels.instance }} will be full within a day. The node then gives up leadership, and eventually stops."
 
       - alert: ZyflowStateDiffers
         expr: zyflow_digest_alarm > 0
@@ -41,7 +41,7 @@ groups:
         expr: zyflow_certificate_left_seconds / zyflow_certificate_life_seconds < 0.25 or zyflow_ca_certificate_left_seconds < 30 * 86400
         for: 1h
         annotations:
-          summary: "A certificate of {{ $labels.instance }} ends soon, and nobody renews it."
+          summary: "A certificate of {{ $labels.instance }} expires soon, and is not being renewed."
 
       # A scrape that fails doesn't begin the wait anew.
       - alert: ZyflowFilesNotSynced

@@ -71,14 +71,14 @@ pub fn read(path: &Path) -> anyhow::Result<Vec<Entry>> {
             Ok(entry) => entries.push(entry),
             Err(_) if !is_whole => break,
             Err(error) => {
-                bail!("{shown}:{number} is no entry of a history: {error}; `jepsen test` writes history.jsonl")
+                bail!("{shown}:{number} is not a history entry: {error}; `jepsen test` writes history.jsonl")
             }
         }
     }
     ensure!(!entries.is_empty(), "{shown} has no entries");
     ensure!(
         entries.iter().enumerate().all(|(at, entry)| u64::try_from(at).is_ok_and(|at| at == entry.index)),
-        "{shown} isn't whole: its entries aren't numbered 0, 1, 2, ..."
+        "{shown} is incomplete: its entries aren't numbered 0, 1, 2, ..."
     );
     Ok(entries)
 }

@@ -37,18 +37,18 @@ struct Arguments {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run workloads and faults at once, on a cluster that is made for it or on yours.
+    /// Run workloads under faults, on a temporary cluster or on yours.
     Test(TestArgs),
-    /// The same with one fault after the other, each in a run of its own; with --together, each pair of them.
+    /// Test each fault in a separate run; with --together, each pair of faults.
     TestAll(TestArgs),
-    /// Do again what an earlier run did: the same operations and faults, at the same times.
+    /// Repeat an earlier run: the same operations and faults, at the same times.
     Replay {
         /// The `plan.json` of that run.
         plan: PathBuf,
         #[command(flatten)]
         place: PlaceArgs,
     },
-    /// Plant bugs in the nodes, one after the other, and see whether each is found.
+    /// Inject bugs into the nodes, one at a time, and check that each is found.
     SelfTest {
         /// A `zyflowd` that was built with `--features planted`.
         #[arg(long, value_name = "PROGRAM")]
@@ -95,10 +95,11 @@ struct TestArgs {
     /// Operations per second; each editor saves at most once a second.
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..=10_000))]
     rate: u32,
-    /// Clients stay with the node that answers, as with a usual profile. Without it each keeps asking its own, which finds more stale reads.
+    /// Clients fail over, as with a usual profile. Without it each keeps trying its own node, which finds more stale
+    /// reads.
     #[arg(long)]
     failover: bool,
-    /// Decides what is left to chance.
+    /// Seed for all random choices.
     #[arg(long, default_value_t = 1)]
     seed: u64,
     /// Nodes.
@@ -116,7 +117,7 @@ struct PlaceArgs {
     /// Test the deployment that this file describes.
     #[arg(long, value_name = "FILE", conflicts_with = "released")]
     on: Option<PathBuf>,
-    /// For the fault `upgrade`: begin with this older `zyflowd`, whose own faults show too.
+    /// For the fault `upgrade`: start with this older `zyflowd`. Its own bugs may fail the run.
     #[arg(long, value_name = "PROGRAM")]
     released: Option<PathBuf>,
     /// Where each run gets a folder.
@@ -222,7 +223,7 @@ async fn perform(command: Command) -> anyhow::Result<ExitCode> {
         Command::TestAll(test) => all::run(&test, &until_told()?).await,
         Command::Replay { plan, place } => {
             let text = std::fs::read_to_string(&plan).with_context(|| format!("cannot read {}", plan.display()))?;
-            let wrong = || format!("{} is no plan of a run: `jepsen test` writes plan.json", plan.display());
+            let wrong = || format!("{} is not the plan of a run: `jepsen test` writes plan.json", plan.display());
             let plan = serde_json::from_str(&text).with_context(wrong)?;
             Ok(code(once(&plan, &place, &until_told()?).await?.holds()))
         }

@@ -103,7 +103,7 @@ impl Deployment {
         );
         let known = commands::names();
         if let Some(unknown) = description.fault.keys().find(|name| !known.contains(&name.as_str())) {
-            anyhow::bail!("{shown} has commands for `{unknown}`, which is no fault: write one of {}", known.join(", "));
+            anyhow::bail!("{shown} has commands for the unknown fault `{unknown}`: write one of {}", known.join(", "));
         }
         let folder = path.parent().unwrap_or(Path::new("")).to_owned();
         let profile = Profile::load(&folder.join(&description.profile))?;
@@ -206,7 +206,10 @@ impl Deployment {
             }
             let silent = statuses.into_iter().find_map(Result::err);
             let reason = silent.map_or_else(|| "there is no leader".to_owned(), |error| error.to_string());
-            ensure!(Instant::now() < end, "the cluster isn't well {HEALTHY_WITHIN:?} after the last fault: {reason}");
+            ensure!(
+                Instant::now() < end,
+                "the cluster is still unhealthy {HEALTHY_WITHIN:?} after the last fault: {reason}"
+            );
             sleep(LOOK_INTERVAL).await;
         }
     }

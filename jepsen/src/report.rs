@@ -23,9 +23,9 @@ const STYLE: &str = include_str!("report/style.css");
 pub fn page(title: &str, entries: &[Entry], results: &Results) -> String {
     let mut page = head(title);
     let word = match results.holds() {
-        Holds::Yes => "All of it holds",
-        Holds::Unknown => "Not all of it could be checked",
-        Holds::No => "Something doesn't hold",
+        Holds::Yes => "All checks passed",
+        Holds::Unknown => "Some checks were inconclusive",
+        Holds::No => "A check failed",
     };
     // Writing to a string can't fail.
     let _ = write!(
@@ -85,7 +85,7 @@ fn faults(page: &mut String, recoveries: &[Recovery]) {
     if kinds.is_empty() {
         return;
     }
-    *page += "<h2>Faults</h2><table><thead><tr><th>Fault<th>Times<th>Longest pause of writers<th>Longest until they went on after it</thead><tbody>";
+    *page += "<h2>Faults</h2><table><thead><tr><th>Fault<th>Times<th>Longest pause of writers<th>Longest recovery</thead><tbody>";
     for (fault, of_kind) in kinds {
         let longest =
             |time: fn(&Recovery) -> u64| of_kind.iter().map(|recovery| time(recovery)).max().unwrap_or_default();
@@ -100,8 +100,8 @@ fn counterexamples(page: &mut String, entries: &[Entry], results: &Results) {
     for verdict in results.verdicts.iter().filter(|verdict| !verdict.counterexample.is_empty()) {
         let _ = write!(
             page,
-            "<h2>What shows that <em>{}</em> doesn't hold</h2><p>{}</p><table><thead><tr><th>Entry<th>Time<th>Who<th>What<th>Value\
-             <th>Revision</thead><tbody>",
+            "<h2>Counterexample for <em>{}</em></h2><p>{}</p><table><thead><tr><th>Entry<th>Time<th>Process<th>O \
+             peration<th>Value<th>Revision</thead><tbody>",
             escaped(&verdict.checker),
             escaped(&verdict.reason)
         );

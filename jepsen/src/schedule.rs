@@ -147,12 +147,12 @@ impl Schedule {
 
 /// Names of scripts, and what each repeats.
 pub const SCRIPTS: [(&str, &str); 6] = [
-    ("pauses-and-power", "two nodes stand still, a third loses its power, and then the other two stand still"),
+    ("pauses-and-power", "two nodes are suspended, a third loses power, and then the other two are suspended"),
     ("leader-away-and-members", "the leader is cut off, others are killed, and a member is replaced meanwhile"),
     ("snapshot-and-kills", "a node that needs a snapshot is killed and loses its power, and then the leader is killed"),
     ("all-power", "all nodes lose their power at once"),
-    ("leaders-die", "the leader is killed, and whoever leads next, eight times"),
-    ("leaders-cut-off", "the leader is in a minority for ten seconds, and after a rest whoever leads next, five times"),
+    ("leaders-die", "the current leader is killed, eight times"),
+    ("leaders-cut-off", "the current leader is in a minority for ten seconds, five times"),
 ];
 
 /// Ahead or behind, and as often by milliseconds as by minutes.

@@ -46,11 +46,11 @@ pub enum Workload {
     Watch,
     /// Tasks that one worker has at a time.
     Claims,
-    /// Money that goes between accounts.
+    /// Transfers between accounts.
     Bank,
     /// Files that people edit in checkouts.
     Files,
-    /// Rights that are given and taken.
+    /// Permissions that are granted and revoked.
     Rights,
     /// Fifty workers drain a plan. Runs only if it is named.
     Queue,
@@ -104,7 +104,7 @@ impl Workload {
             Self::Files if scene.checkouts.is_empty() || scene.files_project.is_none() => {
                 Some("there are no checkouts that this machine can edit")
             }
-            Self::Rights if scene.people.is_empty() => Some("there is nobody whose rights could be changed"),
+            Self::Rights if scene.people.is_empty() => Some("there is no user whose permissions could be changed"),
             Self::Register
             | Self::Append
             | Self::Set

@@ -288,7 +288,7 @@ impl World {
     /// Stops all processes in order.
     pub async fn stop(self) -> Remains {
         let told = |ends: Vec<ExitStatus>, stopped: anyhow::Result<()>| {
-            let ends = ends.into_iter().map(|status| format!("it ended by itself with {status}"));
+            let ends = ends.into_iter().map(|status| format!("it exited unexpectedly with {status}"));
             ends.chain(stopped.err().map(|error| format!("{error:#}"))).collect()
         };
         let of_agent = async |agent: &Agent| MachineRemains {

@@ -29,7 +29,7 @@ async fn a_node_that_is_alone_is_not_ready_whether_it_led_or_followed() -> anyho
             cluster.kill(other).await?;
         }
         let said = until(&cluster, alone, "503").await?;
-        ensure!(said.contains("no leader is known"), "{said}");
+        ensure!(said.contains("no leader with a quorum"), "{said}");
         let metrics = get(&cluster, alone, "/metrics")?;
         ensure!(metrics.contains("zyflow_raft_has_leader 0"), "{metrics}");
         ensure!(metrics.contains("zyflow_raft_is_leader 0"), "{metrics}");

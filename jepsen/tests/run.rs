@@ -144,7 +144,7 @@ async fn a_node_that_crashes_is_told() -> anyhow::Result<()> {
     kill_process(Pid::from_raw(node).context("its id")?, Signal::KILL)?;
     let output = timeout(ENDS_WITHIN, child.wait_with_output()).await??;
     let said = String::from_utf8_lossy(&output.stdout);
-    ensure!(output.status.code() == Some(1) && said.contains("3.log: it ended by itself with signal: 9"), "{said}");
+    ensure!(output.status.code() == Some(1) && said.contains("3.log: it exited unexpectedly with signal: 9"), "{said}");
     Ok(())
 }
 

@@ -296,7 +296,7 @@ impl Rights {
     }
 
     fn alone() -> ApiError {
-        let message = "this node has had no contact with a majority for a minute, so it can't know who may still read: use another node";
+        let message = "this node has had no contact with a majority for a minute, so it can't check permissions: use another node";
         ApiError::new(ErrorCode::NoQuorum, message)
     }
 

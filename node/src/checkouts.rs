@@ -149,7 +149,7 @@ pub async fn add(
 pub(crate) async fn still_remembering(checkouts: &Checkouts, by: Revision) -> BTreeMap<PathBuf, String> {
     let left = |(binding, status): (Binding, CheckoutStatus)| {
         let reason =
-            status.stopped.or(status.paused).or(status.remembers).unwrap_or_else(|| "it is looked at".to_owned());
+            status.stopped.or(status.paused).or(status.remembers).unwrap_or_else(|| "it is being scanned".to_owned());
         (status.forgotten < by).then_some((binding.root, reason))
     };
     let left = checkouts.all().await.into_iter().filter_map(left).collect();
@@ -201,8 +201,8 @@ impl Home for NodeHome {
         let looked = tokio::task::spawn_blocking(look).await.map_err(|error| error.to_string())?;
         looked.map_err(|error| {
             format!(
-                "a link has taken the place of the folder or of one above it ({error}): put the folder back, or remove the checkout. \
-                 `checkouts.roots` in the node's configuration sets where links may lead"
+                "the folder or a parent was replaced by a link ({error}): put the folder back, or remove the \
+                 checkout. `checkouts.roots` in the node's configuration sets where links may lead"
             )
         })
     }

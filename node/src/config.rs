@@ -96,7 +96,10 @@ impl Vault {
         match address.as_ref().and_then(hyper::Uri::scheme_str) {
             Some("https") if host.is_some() => Ok(()),
             Some("http") if is_here => Ok(()),
-            Some("http") => Err(("vault.address", format!("`{}`: without https only on this machine", self.address))),
+            Some("http") => Err((
+                "vault.address",
+                format!("`{}`: use https; plain http is allowed only on this machine", self.address),
+            )),
             _ => Err(("vault.address", format!("`{}`: write https://HOST:PORT", self.address))),
         }
     }
@@ -527,7 +530,7 @@ impl Config {
             return Err((key, format!("at least {DIGEST_PERIOD_MIN:?}: the other nodes are asked each time")));
         }
         if self.digest.rows_per_second == 0 {
-            return Err(("digest.rows_per_second", "at least 1, or the reading never ends".to_owned()));
+            return Err(("digest.rows_per_second", "must be at least 1".to_owned()));
         }
         if self.limits.round_trip.0 > zyflow_raft::DISTANCE_MAX {
             let most = zyflow_raft::DISTANCE_MAX;
@@ -539,7 +542,7 @@ impl Config {
         if self.cache.redis_keep.0 < REDIS_KEEP_MIN {
             return Err((
                 "cache.redis_keep",
-                format!("at least {REDIS_KEEP_MIN:?}, or answers are gone before anybody can use them"),
+                format!("at least {REDIS_KEEP_MIN:?}, or responses expire before they are used"),
             ));
         }
         let mut ports = vec![self.peer.listen, self.api.listen, self.http.listen];
@@ -558,7 +561,7 @@ impl Checkouts {
     fn settle(&mut self, folder: &Path) -> Result<(), (&'static str, String)> {
         for root in self.roots.iter_mut().flatten() {
             if root.as_os_str().is_empty() || root.as_os_str().as_encoded_bytes().starts_with(b"~") {
-                return Err(("checkouts.roots", format!("`{}`: write the whole path of a folder", root.display())));
+                return Err(("checkouts.roots", format!("`{}`: write the absolute path of a folder", root.display())));
             }
             let whole = std::path::absolute(folder.join(&*root));
             *root = whole.map_err(|error| ("checkouts.roots", format!("`{}`: {error}", root.display())))?;
@@ -608,7 +611,7 @@ mod tests {
         assert!(beside[0].is_absolute() && beside[0].ends_with("plans"), "{beside:?}");
         for bad in ["[\"\"]", "[\"~\"]", "[\"/srv\", \"~ann/src\"]"] {
             let error = roots(bad).unwrap_err();
-            assert!(error.contains("checkouts.roots") && error.contains("whole path"), "{bad}: {error}");
+            assert!(error.contains("checkouts.roots") && error.contains("absolute path"), "{bad}: {error}");
         }
         assert!(roots("\"/srv\"").unwrap_err().contains("expected a sequence"));
     }
@@ -618,7 +621,7 @@ mod tests {
         let cases = [
             ("[node]", "[node]\ncolour = 1", "unknown field `colour`"),
             ("id = 1", "id = 0", "node.id: ids begin at 1"),
-            ("# url = \"https:", "url = \"http:", "without https only on this machine"),
+            ("# url = \"https:", "url = \"http:", "plain http is allowed only on this machine"),
             ("# url = \"https://tasks.example.com", "url = \"https://example.com/tasks", "without a path"),
             ("# listen = \"0.0.0.0:7443", "listen = \"0.0.0.0:7443", "console.url: write the address"),
             ("# cert = ", "cert = ", "console.cert: give"),

@@ -3,13 +3,16 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use clap::Parser;
+use clap::{CommandFactory as _, FromArgMatches as _};
 #[cfg(feature = "planted")]
 use zyflow_machine::planted::Bug;
 use zyflow_node::config::Config;
 use zyflow_node::server::options::{Args, Command, Options};
 use zyflow_node::{backup, check, run, telemetry};
 use zyflow_stdx::error_chain;
+
+/// Read in the binary, so that a commit rebuilds no library.
+const COMMIT: &str = git_version::git_version!(args = ["--always", "--exclude=*"], fallback = "unknown commit");
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -19,7 +22,9 @@ fn main() -> ExitCode {
     rustix::process::umask(rustix::fs::Mode::RWXG | rustix::fs::Mode::RWXO);
     #[cfg(feature = "planted")]
     plant();
-    let result = match Args::parse().command {
+    let version: &str = format!("{} ({COMMIT})", env!("CARGO_PKG_VERSION")).leak();
+    let args = Args::from_arg_matches(&Args::command().version(version).get_matches());
+    let result = match args.unwrap_or_else(|error| error.exit()).command {
         Command::New(options) => make(&options),
         Command::Run(options) => start(&options),
         Command::Check(options) => load(&options).and_then(|config| {
@@ -45,7 +50,7 @@ fn main() -> ExitCode {
 fn plant() {
     let name = std::env::var("ZYFLOW_PLANTED").unwrap_or_default();
     if let Some(bug) = Bug::ALL.into_iter().find(|bug| bug.name() == name) {
-        eprintln!("zyflowd: this program has a bug on purpose: {name}");
+        eprintln!("zyflowd: this program has an injected bug: {name}");
         zyflow_machine::planted::plant(bug);
     }
 }

@@ -86,7 +86,7 @@ pub(crate) enum ApplyError {
         #[source]
         source: SnapshotError,
     },
-    #[error("looking at the tables")]
+    #[error("reading the tables")]
     State(#[source] TablesError),
     #[error("{0} panicked")]
     Panicked(&'static str),
@@ -292,7 +292,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
     /// without it, and openraft asks again some thousand entries later. With `force` openraft asks at a start, and can't go on without one.
     async fn try_create_snapshot_builder(&mut self, force: bool) -> Option<SnapshotBuilder> {
         if !force {
-            let looked = self.on_a_thread("looking for room for a snapshot", Self::prospect).await;
+            let looked = self.on_a_thread("checking free space for a snapshot", Self::prospect).await;
             let free = self.log.free_space();
             match looked {
                 Ok(prospect) if free < prospect.needed => {
@@ -304,7 +304,7 @@ impl RaftStateMachine<TypeConfig> for Applier {
                 }
                 Ok(_) => {}
                 Err(error) => {
-                    warn!(reason = error_chain(&error), "no snapshot is built: how much room it needs isn't known");
+                    warn!(reason = error_chain(&error), "no snapshot is built: its size can't be estimated");
                     return None;
                 }
             }

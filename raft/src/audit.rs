@@ -98,7 +98,7 @@ impl Consensus {
     /// Takes this node out of service for good, because its state can't be believed: it hands leadership over, takes no part any more, and
     /// refuses proposals and every read. Unlike with a fatal error its process stays, so that people can look.
     pub async fn quarantine(&self, reason: String) {
-        error!(reason, "this node's state can't be believed: it serves nothing any more");
+        error!(reason, "this node's state is inconsistent: it has stopped serving");
         self.hand_over().await;
         self.inner.shared.out_of_service.send_replace(Some(reason.into()));
     }
@@ -126,7 +126,7 @@ async fn ask(
         Ok(Ok(reply)) => reply.into_inner(),
         Ok(Err(status)) => {
             shared.peers.note_refusal(node, &status);
-            debug!(node, %status, "a node can't be asked for its digest");
+            debug!(node, %status, "cannot get a node's digest");
             return None;
         }
         Err(_elapsed) => return None,

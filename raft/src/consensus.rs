@@ -421,7 +421,7 @@ impl Consensus {
         self.hand_over().await;
         self.inner.stop.send_replace(true);
         if let Err(error) = self.inner.shared.raft.shutdown().await {
-            warn!(%error, "the consensus task ended badly");
+            warn!(%error, "the consensus task failed");
         }
         let tasks = std::mem::take(&mut *self.inner.tasks.lock());
         for task in tasks {
@@ -429,7 +429,7 @@ impl Consensus {
             match task.await {
                 Ok(()) => {}
                 Err(error) if error.is_cancelled() => {}
-                Err(error) => warn!(%error, "a task of the node ended badly"),
+                Err(error) => warn!(%error, "a task of the node failed"),
             }
         }
         info!(node = self.inner.shared.config.node_id, "consensus stopped");
@@ -468,7 +468,7 @@ async fn go_on_with_returned(shared: Arc<Shared>, mut stop: watch::Receiver<bool
 async fn stop_out_of_service(shared: Arc<Shared>) {
     shared.left_service().await;
     if let Err(error) = shared.raft.shutdown().await {
-        warn!(%error, "the consensus task ended badly");
+        warn!(%error, "the consensus task failed");
     }
 }
 
@@ -477,6 +477,6 @@ async fn stop_on_failure(shared: Arc<Shared>) {
     let mut fatal = shared.fatal.subscribe();
     let has_failed = fatal.wait_for(Option::is_some).await.is_ok();
     if has_failed && let Err(error) = shared.raft.shutdown().await {
-        warn!(%error, "the consensus task ended badly");
+        warn!(%error, "the consensus task failed");
     }
 }

@@ -42,7 +42,7 @@ impl fmt::Display for Fate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Fate::Nothing => "nothing was changed",
-            Fate::Unknown => "it may still happen: ask again with the same request id, or look",
+            Fate::Unknown => "it may still happen: check, or retry with the same request id",
         })
     }
 }
@@ -106,8 +106,8 @@ pub enum ProposeError {
     },
     /// Some members may not understand the command yet.
     #[error(
-        "the cluster is at level {level}, and this exists since level {needed}: `zyflow cluster upgrade` shows which nodes keep it from \
-         going higher; {}",
+        "this needs cluster level {needed}, but the cluster is at level {level}. If it has just started, try \
+         again in a moment; otherwise see `zyflow cluster upgrade`; {}",
         Fate::Nothing
     )]
     Level {
@@ -128,7 +128,7 @@ pub enum ProposeError {
         needed: u64,
     },
     /// The leader's clock is ahead of a majority of the voters' clocks.
-    #[error("the leader's clock is {} ms ahead of a majority: set it right, {}", ahead.as_millis(), Fate::Nothing)]
+    #[error("the leader's clock is {} ms ahead of a majority: correct it, {}", ahead.as_millis(), Fate::Nothing)]
     ClockAhead {
         /// By how much.
         ahead: Duration,
@@ -163,8 +163,8 @@ impl ProposeError {
             Self::DeadlineExceeded { waited, .. } => return Self::DeadlineExceeded { waited, fate: Fate::Unknown },
             Self::Stopping(_) => return Self::Stopping(Fate::Unknown),
             Self::Lost { .. } | Self::Fatal(_) => return self,
-            Self::Overloaded { .. } => "too much waits",
-            Self::Level { .. } => "some members don't understand it yet",
+            Self::Overloaded { .. } => "the leader is overloaded",
+            Self::Level { .. } => "some members don't support it yet",
             Self::DiskFull { .. } => "the leader's disk is nearly full",
             Self::ClockAhead { .. } => "the leader's clock is ahead",
             Self::TooLarge { .. } => "it is too large",
@@ -205,7 +205,7 @@ pub enum ReadError {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum MembershipError {
     /// Only the leader does this.
-    #[error("this node doesn't lead: {}", leader.map_or("no leader is known, try again later".to_owned(), |leader| format!("ask node {leader}")))]
+    #[error("this node isn't the leader: {}", leader.map_or("no leader is known, try again later".to_owned(), |leader| format!("ask node {leader}")))]
     NotLeader {
         /// Who leads, if it is known.
         leader: Option<NodeId>,
@@ -297,8 +297,8 @@ fn lagging(node: NodeId, silent_at: Option<&str>, (matched, committed, limit): (
     match silent_at {
         Some(address) => format!("{address} doesn't answer: start node {node}, which then gets the log by itself"),
         None => format!(
-            "node {node} is behind: it has {matched} of {committed} committed entries, and may lack {limit}; it goes on catching up while it \
-             runs and is reached, try again later (`zyflow cluster status` shows its lag)"
+            "node {node} is behind: it has {matched} of {committed} committed entries, and may lack {limit}; try \
+             again once it has caught up (`zyflow cluster status` shows its lag)"
         ),
     }
 }
@@ -308,8 +308,8 @@ fn outnumbered(node: NodeId, reach: &Reach) -> String {
         return format!("node {node} is the only voter: promote another one first");
     }
     format!(
-        "changing node {node} would leave voters without a majority that answers: {reach}; nothing was changed, start the silent ones or \
-         remove them first"
+        "changing node {node} would leave the cluster without a quorum: {reach}; nothing was changed, start or \
+         remove the unreachable nodes first"
     )
 }
 
@@ -329,7 +329,7 @@ mod tests {
         let alone = MembershipError::Outnumbered { node: 1, reach: Reach::default() };
         assert_eq!(alone.to_string(), "node 1 is the only voter: promote another one first");
         let leader = |leader| MembershipError::NotLeader { leader }.to_string();
-        assert_eq!(leader(Some(2)), "this node doesn't lead: ask node 2");
+        assert_eq!(leader(Some(2)), "this node isn't the leader: ask node 2");
         assert!(leader(None).contains("no leader is known"), "{}", leader(None));
         let silent_at = Some("127.0.0.8:7101".to_owned());
         let absent = MembershipError::Lagging { node: 8, silent_at, matched: 0, committed: 28, limit: 512 };

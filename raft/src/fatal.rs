@@ -49,7 +49,7 @@ impl Drop for Guard {
 
 /// What is said of a part that panicked.
 pub(crate) fn panicked(name: &str) -> String {
-    format!("a bug ended a part of this node ({name}); the log has the line with \"panicked\"")
+    format!("a part of this node crashed ({name}); search the log for \"panicked\"")
 }
 
 /// Waits for a part's error and notes it. Ends when the part is gone.

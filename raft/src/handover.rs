@@ -109,7 +109,7 @@ impl Shared {
     async fn hand_to(&self, heir: NodeId) -> Result<(), MembershipError> {
         tokio::select! {
             handed = self.transfer_leader(heir, Instant::now() + HANDOVER_DEADLINE) => handed,
-            () = self.silence_of(heir) => Err(MembershipError::DeadlineExceeded { what: "handing over to a silent node" }),
+            () = self.silence_of(heir) => Err(MembershipError::DeadlineExceeded { what: "handing over to an unresponsive node" }),
         }
     }
 

@@ -76,7 +76,7 @@ impl Consensus {
     pub async fn ask_for_keys(&self, node: NodeId, address: &str, asked: KeysAsked) -> Result<KeysHeld, String> {
         let shared = &self.inner.shared;
         if let Some(reason) = shared.failure() {
-            return Err(format!("this node asks nobody any more: {reason}"));
+            return Err(format!("this node has stopped calling its peers: {reason}"));
         }
         let mut client = shared.peers.client(node, address, Lane::Pulse);
         let request = proto::KeysRequest {

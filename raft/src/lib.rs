@@ -1,7 +1,4 @@
-//! The order in which the state of ZyFlow changes: one replicated log, agreed on by a quorum.
-//!
-//! This crate hides openraft from everybody else: besides it only `storage::log` knows that there is one. Read it in this
-//! order.
+//! Consensus: orders commands in one replicated log, and hides openraft from the crates above.
 //!
 //! ```text
 //!   propose                         read_barrier                    peers
@@ -15,24 +12,25 @@
 //!   +-----------------------------------------------------------------------------+
 //!                                                                   |  opens, decodes
 //!                                                                   v
-//!                                                            storage::tables --> outcomes --> whoever proposed
+//!                                                            storage::tables --> outcomes --> proposer
 //! ```
 //!
-//! - [`Consensus`] is the handle; [`ConsensusConfig`] how it takes part.
-//! - `proposer` makes few, large entries of many commands, on the leader; elsewhere it forwards them to the leader.
-//! - `reader` lets any node serve linearizable reads.
-//! - `network` is the protocol between nodes and the gate that holds every call against its caller's certificate.
-//! - `applier` feeds committed entries to the tables.
-//! - `lost_data` notices nodes that come back without what they had.
-//! - `handover` lets another node lead where this one can't write, or stops.
-//! - `audit` compares digests with the other nodes at one revision.
-//! - `keys` lets nodes pass data keys on, and renews a log that is sealed under an old one.
-//! - `levels` knows which members understand what is new, while they run different releases.
+//! [`Consensus`] is the handle, and [`ConsensusConfig`] its configuration.
 //!
-//! Made for a runtime of one thread: nothing here blocks it but [`Tables::apply`](zyflow_storage::tables::Tables::apply),
-//! which works in memory; snapshots are handled on threads of their own. Several threads work too, and make smaller batches.
+//! | module | responsibility |
+//! |---|---|
+//! | `proposer` | batches and encrypts commands on the leader, or forwards them to it |
+//! | `reader` | linearizable reads on any node |
+//! | `network` | the peer protocol, which checks each call against the caller's certificate |
+//! | `applier` | applies committed entries to the tables |
+//! | `lost_data` | detects nodes that return with a shorter log |
+//! | `handover` | transfers leadership when this node stops or can't write |
+//! | `audit` | compares state digests with other nodes |
+//! | `keys` | distributes data keys |
+//! | `levels` | tracks the cluster level that each member supports |
 //!
-//! Deliberately not here: what a command means (machine), who may propose it, and what is durable when (storage).
+//! It is designed for a single-threaded runtime. Snapshots and large entries are handled on other threads.
+//! `zyflow-machine` gives commands their meaning, and `zyflow-storage` makes them durable.
 
 mod applier;
 mod audit;

@@ -148,7 +148,7 @@ impl Shared {
         let node = self.config.node_id;
         let reason = reason(node, had);
         if leave_service(&self.out_of_service, &reason) {
-            error!(reason, "this node serves nothing and takes no part any more");
+            error!(reason, "this node has stopped serving and voting");
         }
         // The only refusal with this code, see `is_loss`.
         Err(Status::failed_precondition(reason))

@@ -158,7 +158,7 @@ async fn accept_all(listener: TcpListener, acceptor: Acceptor, tx: mpsc::Sender<
             (acceptor.clone(), tx.clone(), unfinished.clone(), Arc::clone(&logged));
         tokio::spawn(async move {
             match unfinished.finish(acceptor.accept(connection)).await {
-                None => debug!("a connection on the peer port said nothing and gave way to others"),
+                None => debug!("an idle connection on the peer port was closed to make room"),
                 Some(Ok(accepted)) => {
                     let inbound = Inbound { io: Box::new(accepted.stream), peer: accepted.peer };
                     if tx.send(inbound).await.is_err() {

@@ -53,7 +53,7 @@ impl Consensus {
     pub async fn standing_of(&self, node: NodeId, address: &str) -> Result<Standing, String> {
         let shared = &self.inner.shared;
         if let Some(reason) = shared.failure() {
-            return Err(format!("this node asks nobody any more: {reason}"));
+            return Err(format!("this node has stopped calling its peers: {reason}"));
         }
         let mut client = shared.peers.client(node, address, Lane::Pulse);
         let request = proto::StandingRequest { from: shared.config.node_id, to: node };

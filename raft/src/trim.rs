@@ -88,7 +88,7 @@ pub(crate) async fn cut(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
         asked = goal;
         info!(from = purged, to = goal, "cutting the log");
         if let Err(error) = shared.raft.trigger().purge_log(goal).await {
-            tracing::debug!(%error, "the log can't be cut: consensus has ended");
+            tracing::debug!(%error, "cannot trim the log: consensus has stopped");
             return;
         }
     }

@@ -55,7 +55,7 @@ pub enum CodecError {
         found: u8,
     },
     /// A field holds a value that is never written.
-    #[error("{what} holds a value that is never written")]
+    #[error("{what} has an invalid value")]
     Invalid {
         /// The field that was being read.
         what: &'static str,

@@ -193,6 +193,6 @@ impl<S: PartSource> ItemReader<S> {
     }
 
     fn misplaced(&self) -> S::Error {
-        self.source.damaged(&format!("a chunk is of another place or another {}", S::WHOLE))
+        self.source.damaged(&format!("a chunk is out of place, or from another {}", S::WHOLE))
     }
 }

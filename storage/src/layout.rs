@@ -87,7 +87,7 @@ pub enum LayoutError {
         dir: PathBuf,
     },
     /// A restore into it didn't get to its end.
-    #[error("a restore into {} was broken off: empty the folder, then restore again", dir.display())]
+    #[error("a restore into {} was interrupted: empty the folder, then restore again", dir.display())]
     Unfinished {
         /// The folder.
         dir: PathBuf,
@@ -393,7 +393,7 @@ fn make_private(dir: &Path) {
         if is_open { fs::set_permissions(dir, Permissions::from_mode(mode & !MODE_OF_OTHERS)) } else { Ok(()) }
     });
     if let Err(error) = made {
-        tracing::warn!(%error, "others may read the data folder: it is sealed, but take their rights away");
+        tracing::warn!(%error, "other users can read the data folder: it is encrypted, but restrict its mode");
     }
 }
 
@@ -423,7 +423,7 @@ fn empty(dir: &Path) {
     let failed = folders.chain(files).find_map(|removed| removed.err().filter(is_real));
     match failed.map_or_else(|| fs::remove_file(dir.join(RESTORING_FILE)), Err) {
         Ok(()) => {}
-        Err(error) => tracing::warn!(%error, "what the failed attempt left in the data folder can't be removed"),
+        Err(error) => tracing::warn!(%error, "cannot clean up the data folder after the failed attempt"),
     }
 }
 

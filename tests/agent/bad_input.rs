@@ -198,10 +198,10 @@ async fn a_second_agent_leaves_a_folder_to_the_first() -> anyhow::Result<()> {
     let harness = Harness::start(1).await?;
     let (mut ann, mut bob) = (Laptop::of(&harness, "ann")?, Laptop::of(&harness, "bob")?);
     begin(&harness, &mut ann).await?;
-    check(&ann.zyflow(&["agent", "run"])?, 4, &["runs already"]);
+    check(&ann.zyflow(&["agent", "run"])?, 4, &["already running"]);
     bob.files.clone_from(&ann.files);
     bob.start().await?;
-    check(&bob.bind()?, 1, &["bound already"]);
+    check(&bob.bind()?, 1, &["already bound"]);
     ann.edit(CHANGE, |text| text + "- [ ] 7.1 Sent once\n")?;
     agree(&harness, &ann, &["7.1 Sent once"]).await
 }

@@ -12,7 +12,7 @@ use zyflow_tests::{Harness, WITHIN, check, text, until};
 use super::hangs::{Hangs, Part};
 use super::{LOGIN, bind, http, start, until_has, until_metrics};
 
-const HUNG: &str = r#"zyflow_supervisor_in_state{state="hung"}"#;
+const HUNG: &str = r#"zyflow_checkouts_in_state{state="hung"}"#;
 
 /// What has to go on.
 #[derive(Clone, Copy, Debug)]
@@ -131,7 +131,7 @@ async fn make_it_felt(harness: &Harness, hangs: &Hangs, part: Part) -> anyhow::R
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_project_whose_files_cannot_be_synced_is_reported_while_another_goes_on() -> anyhow::Result<()> {
-    const STOPPED: &str = r#"zyflow_supervisor_in_state{state="stopped"}"#;
+    const STOPPED: &str = r#"zyflow_checkouts_in_state{state="stopped"}"#;
     let harness = start(1).await?;
     harness.json(&["project", "create", "broken"])?;
     let [merging, gone, away] = ["merging", "gone", "away"].map(|name| harness.folder().join(name));

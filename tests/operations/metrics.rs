@@ -5,8 +5,8 @@ use zyflow_tests::{check, git, text, until};
 
 use super::{LOGIN, bind, metric, start, until_has, until_metrics};
 
-const RUNNING: &str = r#"zyflow_supervisor_in_state{state="running"}"#;
-const PAUSED: &str = r#"zyflow_supervisor_in_state{state="paused"}"#;
+const RUNNING: &str = r#"zyflow_checkouts_in_state{state="running"}"#;
+const PAUSED: &str = r#"zyflow_checkouts_in_state{state="paused"}"#;
 const UNSYNCED: &str = "zyflow_files_unsynced";
 const PARKED: &str = "zyflow_files_parked";
 const BEHIND: &str = "zyflow_files_behind";
@@ -37,7 +37,7 @@ async fn what_somebody_chose_is_counted_apart_from_what_has_failed() -> anyhow::
     check(&added, 4, &["E-TAKE-NEEDED"]);
     until_metrics(&harness, &[(RUNNING, 4), (UNSYNCED, 1)]).await?;
     harness.json(&["checkout", "pause", &other.to_string_lossy()])?;
-    until_metrics(&harness, &[(RUNNING, 3), (PAUSED, 1), (UNSYNCED, 0), ("zyflow_supervisor", 4)]).await?;
+    until_metrics(&harness, &[(RUNNING, 3), (PAUSED, 1), (UNSYNCED, 0), ("zyflow_checkouts", 4)]).await?;
     Ok(harness.cluster.stop().await?)
 }
 

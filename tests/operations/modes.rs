@@ -82,7 +82,7 @@ async fn a_step_back_says_how_to_get_the_settings_back_that_it_gives_up() -> any
         until("the way back", || harness.json(&words).is_ok()).await?;
         assert_eq!(settings()?, before, "after {way_back}");
     }
-    check(&harness.zyflow(&["checkout", "mode", &path, "mirror", "--write", "always"])?, 2, &["mode both"]);
+    check(&harness.zyflow(&["checkout", "mode", &path, "mirror", "--write", "always"])?, 2, &["mode `both`"]);
     harness.json(&["checkout", "mode", &path, "both"])?;
     assert_eq!(settings()?, before);
     harness.json(&["checkout", "mode", &path, "both", "--write", "clean"])?;

@@ -49,7 +49,7 @@ async fn nothing_brings_back_what_was_taken() -> anyhow::Result<()> {
     let newest: serde_json::Value = serde_json::from_str(&newest.out)?;
     say(&harness, &["retention", "compact", &newest["revision"].to_string()])?;
     refused()?;
-    check(&harness.zyflow(&["auth", "grant", "ann", "reader"])?, 2, &["never comes back"]);
+    check(&harness.zyflow(&["auth", "grant", "ann", "reader"])?, 2, &["which is permanent"]);
     harness.cluster.stop().await?;
     Ok(())
 }
@@ -102,15 +102,15 @@ async fn what_makes_no_sense_is_refused_in_plain_words() -> anyhow::Result<()> {
         check(&harness.zyflow(&[&["--yes"], args].concat())?, code, words);
         Ok(())
     };
-    refused(&["auth", "grant", "ann", "owner"], 2, &["there is no role `owner`", "reader, member and admin"])?;
-    refused(&["auth", "remove", "dev"], 6, &["E-DENIED", "no administrator any more"])?;
+    refused(&["auth", "grant", "ann", "owner"], 2, &["unknown role `owner`", "reader, member and admin"])?;
+    refused(&["auth", "remove", "dev"], 6, &["E-DENIED", "no longer be an administrator"])?;
     refused(&["auth", "grant", "ann", "reader", "--project", "nowhere"], 3, &["nowhere"])?;
     refused(&["auth", "grant", "a,b", "reader"], 2, &["no comma"])?;
-    refused(&["auth", "owner", "ann", "ann"], 2, &["somebody else"])?;
-    refused(&["auth", "remove", "clients"], 2, &["take its role away"])?;
+    refused(&["auth", "owner", "ann", "ann"], 2, &["can't own itself"])?;
+    refused(&["auth", "remove", "clients"], 2, &["revoke its role"])?;
     // An administrator by a grant may not give it up either, as long as nobody else did it.
     refused(&["auth", "grant", "zoe", "admin"], 0, &[])?;
-    check(&as_client(&harness, "zoe", &["auth", "revoke", "zoe"])?, 6, &["no administrator any more"]);
+    check(&as_client(&harness, "zoe", &["auth", "revoke", "zoe"])?, 6, &["no longer be an administrator"]);
     check(&as_client(&harness, "zoe", &["auth", "revoke", "ann"])?, 0, &[]);
     check(&as_client(&harness, "bob", &["auth", "grant", "bob", "admin"])?, 6, &["bob may not", "role admin"]);
     check(&as_client(&harness, "bob", &["auth", "check", "admin"])?, 6, &["administrator"]);

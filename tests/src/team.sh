@@ -48,6 +48,8 @@ is() { tasks | has " $2 .* $1"; }
 # Returns once the agent has read everything.
 settle() { zyflow checkout rescan .; }
 
+admin() { zyflow --profile "$HOME/../dev/client.toml" "$@"; }
+
 # Runs zyflow outside every worktree.
 remote() { (cd && zyflow "$@"); }
 

@@ -54,14 +54,14 @@ pub enum CreateError {
     Place(#[from] JoinError),
     /// Somebody's files.
     #[error(
-        "{0} isn't empty, and nothing was changed: is this machine a node already? Else name an empty folder with --dir"
+        "{0} isn't empty, so nothing was changed. If this machine isn't a node already, choose an empty folder with --dir"
     )]
     Occupied(PathBuf),
     /// The certificates or the data key.
-    #[error("the certificates can't be made: {0}")]
+    #[error("cannot create the certificates: {0}")]
     Certificates(String),
     /// The data folder.
-    #[error("the data folder can't be made: {0}")]
+    #[error("cannot create the data folder: {0}")]
     Data(String),
     /// What was made can't be used.
     #[error(transparent)]

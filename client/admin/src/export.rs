@@ -178,7 +178,7 @@ impl Writer {
     fn rows(&mut self, rows: Rows) -> Result<(), ExportError> {
         self.hasher.update(rows.encode_to_vec());
         let table = usize::try_from(rows.table).unwrap_or(usize::MAX);
-        let insert = self.inserts.get(table).ok_or(ExportError::NotWhole("rows of a table that there isn't"))?;
+        let insert = self.inserts.get(table).ok_or(ExportError::NotWhole("rows of an unknown table"))?;
         self.counts[table] += u64::try_from(rows.rows.len()).unwrap_or(u64::MAX);
         let put = || {
             let mut statement = self.connection.prepare_cached(insert)?;

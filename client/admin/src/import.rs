@@ -54,7 +54,7 @@ const FIELD_BYTES_MAX: usize = 4 << 20;
 const LINE_BYTES: usize = 32;
 
 /// Why a file with NUL characters is refused: that is how UTF-16 without a byte order mark reads.
-const NO_TEXT: &str = "it has NUL characters, so it is in another encoding or no text: save the file as UTF-8";
+const NO_TEXT: &str = "it has NUL characters, so it is binary or in another encoding: save the file as UTF-8";
 
 /// A program whose tasks can be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, clap::ValueEnum)]
@@ -65,7 +65,7 @@ pub enum Program {
     Backlog,
     /// Issues as CSV or TSV.
     Github,
-    /// The tasks.db of ZyFlow until 0.6.
+    /// The tasks.db of the legacy ZyFlow app (up to 0.6).
     Zyflow,
 }
 
@@ -175,7 +175,7 @@ pub enum ImportError {
     },
     /// Nothing that is known.
     #[error(
-        "{} is none of the files that can be imported: beads' issues.jsonl, a folder of Backlog.md, issues as CSV, or tasks.db of ZyFlow until 0.6; if it is one, name its program with --from",
+        "{} is in no known format: beads' issues.jsonl, a Backlog.md folder, issues as CSV, or the legacy app's tasks.db. If it is one of these, name its program with --from",
         .0.display()
     )]
     Unknown(PathBuf),
@@ -313,7 +313,9 @@ fn text_of(path: &Path) -> Result<String, ImportError> {
         let (pairs, rest) = bytes[2..].as_chunks::<2>();
         let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
         let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-        text.ok_or_else(|| ImportError::content(path, "as a whole", "it has half a character: export it again"))
+        text.ok_or_else(|| {
+            ImportError::content(path, "as a whole", "it ends in the middle of a character: export it again")
+        })
     };
     let text = match bytes.as_slice() {
         [0xff, 0xfe, ..] => wide(u16::from_le_bytes)?,
@@ -411,7 +413,7 @@ mod tests {
         fs::write(&path, b"caf\xe9").unwrap();
         assert!(text_of(&path).unwrap_err().to_string().contains("byte 3: it isn't UTF-8"));
         fs::write(&path, &utf16[..utf16.len() - 1]).unwrap();
-        assert!(text_of(&path).unwrap_err().to_string().contains("it has half a character"));
+        assert!(text_of(&path).unwrap_err().to_string().contains("it ends in the middle of a character"));
         fs::write(&path, b"T\0i\0").unwrap();
         assert!(text_of(&path).unwrap_err().to_string().contains("another encoding"));
     }

@@ -91,7 +91,7 @@ pub enum JoinError {
     HasProfile(PathBuf),
     /// A data key of something else.
     #[error(
-        "{0} has another data key than the cluster: move it away if nothing needs it, or choose another file with --key-file"
+        "{0} is not this cluster's data key: move it away if nothing needs it, or choose another file with --key-file"
     )]
     OtherKey(PathBuf),
     /// The cluster asks an administrator first.

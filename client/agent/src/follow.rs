@@ -172,7 +172,10 @@ impl Link {
     async fn listen(&self, client: &Client, node: usize) -> Result<std::convert::Infallible, ClientError> {
         let address = client.address(node);
         let (questions, taken) = mpsc::channel(4);
-        let gone = || ClientError::Unreachable { address: address.to_owned(), reason: format!("{address} has ended") };
+        let gone = || ClientError::Unreachable {
+            address: address.to_owned(),
+            reason: format!("{address} closed the connection"),
+        };
         let begin = Begin { project: self.project.clone(), known: self.mirror.has(), knows_git: true };
         let ask = |item| FollowRequest { item: Some(item) };
         questions.send(ask(Asked::Begin(begin))).await.map_err(|_| gone())?;

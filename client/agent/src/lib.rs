@@ -1,4 +1,4 @@
-//! The agent: keeps the checkouts of a machine that isn't a node in agreement with the cluster.
+//! The sync agent: the background service that syncs the checkouts of a workstation.
 //!
 //! ```text
 //!   checkouts ── the same engine as on a node (`zyflow-supervisor`, `zyflow-checkout`)
@@ -82,8 +82,8 @@ pub enum AgentError {
     Key(#[from] KeyFileError),
     /// The same.
     #[error(
-        "what the agent remembers in {state} can't be read with its key {key}: restore the key. If it is lost, move that folder away, start the \
-         agent and add your folders again; your files stay as they are"
+        "the sync agent's state in {state} can't be read with its key {key}: restore the key. If it is lost, \
+         move that folder away, start the agent and add your folders again; your files stay as they are"
     )]
     Seal {
         /// The folder.
@@ -98,7 +98,7 @@ pub enum AgentError {
     #[error(transparent)]
     Checkouts(#[from] CheckoutsError),
     /// Another one runs.
-    #[error("an agent runs already for this user and cluster: `zyflow agent status` shows it")]
+    #[error("a sync agent is already running for this user and cluster: see `zyflow agent status`")]
     Runs,
     /// A file or the socket.
     #[error("{path}: {source}; check the folder's mode, and that the disk isn't full")]
@@ -413,7 +413,7 @@ impl Home for AgentHome {
         if self.lineage().is_none_or(|known| known == lineage) {
             return Ok(());
         }
-        Err("the cluster of the profile has another history than the one that this folder was synced with: remove the checkout, and add it again"
+        Err("this folder was synced with a different cluster than the profile's: remove the checkout, and add it again"
             .to_owned())
     }
 }

@@ -42,7 +42,7 @@ pub async fn connect(socket: &Path) -> Result<Option<Channel>, ClientError> {
         Ok(stream) => over("agent:1", stream).await.map(Some),
         Err(error) if platform::is_nobody_there(&error) => Ok(None),
         Err(error) => Err(ClientError::Unreachable {
-            reason: format!("the agent of this machine can't be reached at {address}: {error}"),
+            reason: format!("the sync agent can't be reached at {address}: {error}"),
             address,
         }),
     }
@@ -249,7 +249,10 @@ impl Service<http::Request<Body>> for Local {
                 answer(move |_: v1::ResetBreakersRequest| ready(Ok(this.reset_breakers())), request)
             }
             _ => {
-                let unknown = Status::from(ApiError::new(ErrorCode::Invalid, "an agent has no such call: ask a node"));
+                let unknown = Status::from(ApiError::new(
+                    ErrorCode::Invalid,
+                    "the sync agent doesn't support this call: send it to a node",
+                ));
                 Box::pin(ready(Ok(unknown.into_http())))
             }
         }

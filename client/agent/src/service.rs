@@ -70,7 +70,7 @@ pub fn start_for_now(places: &Places) -> Result<(), String> {
     command.arg("--profile").arg(&places.profile).args(["agent", "run"]).current_dir(&places.state);
     command.stdin(Stdio::null()).stdout(log).stderr(errors);
     has_own_group(&mut command);
-    command.spawn().map(drop).map_err(|error| format!("the agent can't be run: {error}"))
+    command.spawn().map(drop).map_err(|error| format!("cannot run the sync agent: {error}"))
 }
 
 /// Stops the service until the next start.

@@ -50,7 +50,7 @@ pub enum ConvertError {
         limit: u64,
     },
     /// Something stands within something of its own kind, where that isn't allowed.
-    #[error("`{field}` holds one of its own kind")]
+    #[error("`{field}` can't be nested")]
     Nested {
         /// Which.
         field: &'static str,

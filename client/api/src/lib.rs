@@ -1,16 +1,11 @@
-//! How others talk to the cluster: the `zyflow.v1` protocol.
+//! The `zyflow.v1` protocol between clients and nodes. This crate does no IO.
 //!
-//! [`v1`] is what the `.proto` files in `proto/zyflow/v1` generate: messages, client stubs, server traits. Start with
-//! `propose.proto` (changing the state), then `query.proto`, `watch.proto`, `replay.proto`, `admin.proto`; `types.proto` holds what they
-//! share. [`convert`] turns messages into the types of `zyflow-machine` and back: what comes in is parsed once, here, into
-//! types that can't be wrong, and what is malformed is a [`ConvertError`] that names the field. [`error`] carries the errors
-//! of a service through a gRPC status without losing their code or the hint where the leader is.
+//! [`v1`] is generated from `proto/zyflow/v1`. Start with `propose.proto` for writes and `query.proto` for reads.
+//! [`convert`] validates messages and turns them into `zyflow-machine` types; a [`ConvertError`] names the bad field.
+//! [`error`] carries an error code and a leader hint through a gRPC status. Retries are in `zyflow-sdk`.
 //!
-//! Deliberately not here: connections, retries, sessions (`zyflow-client`), and any decision about a command
-//! (`zyflow-machine`). This crate does no IO.
-//!
-//! Compatibility: field numbers are never used again; an enum's 0 and an absent `oneof` are errors, so a newer peer's unknown
-//! command is refused instead of being taken for something else.
+//! Field numbers are never reused. An enum's 0 and an absent `oneof` are errors, so an unknown command from a newer
+//! peer is refused instead of misread.
 
 pub mod convert;
 pub mod error;

@@ -100,7 +100,7 @@ impl Root {
         let tried = format!("{TEMPORARY_PREFIX}case-{}", std::process::id());
         if let Err(error) = self.dir.create(&tried) {
             // A full or a read-only disk is no reason to leave the folder alone: whatever is written there later says so itself.
-            tracing::debug!(%error, "it can't be tried whether an empty folder ignores letter case");
+            tracing::debug!(%error, "cannot test whether an empty folder ignores letter case");
             return Ok(false);
         }
         let is_one = other_case(&tried).is_some_and(|other| self.is_one(&tried, &other));

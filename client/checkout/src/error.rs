@@ -75,10 +75,10 @@ fn bound(other: Option<&Path>) -> String {
     match other {
         Some(other) => {
             format!(
-                "it lies in {}, which is bound; remove that checkout or bind a folder outside of it",
+                "it is inside {}, which is bound; remove that checkout or bind a folder outside of it",
                 other.display()
             )
         }
-        None => "it, or a folder inside it, is bound already by a checkout that runs; remove that one first".to_owned(),
+        None => "it, or a folder inside it, is already bound by a running checkout; remove that one first".to_owned(),
     }
 }

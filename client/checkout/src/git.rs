@@ -54,12 +54,12 @@ const LOCK_OLD: Duration = Duration::from_mins(1);
 
 /// Files and folders in the git folder that stand while an operation is under way.
 const OPERATIONS: [(&str, &str); 6] = [
-    ("MERGE_HEAD", "a merge is under way"),
-    ("CHERRY_PICK_HEAD", "a cherry-pick is under way"),
-    ("REVERT_HEAD", "a revert is under way"),
-    ("rebase-merge", "a rebase is under way"),
-    ("rebase-apply", "a rebase is under way"),
-    ("BISECT_LOG", "a bisect is under way"),
+    ("MERGE_HEAD", "a merge is in progress"),
+    ("CHERRY_PICK_HEAD", "a cherry-pick is in progress"),
+    ("REVERT_HEAD", "a revert is in progress"),
+    ("rebase-merge", "a rebase is in progress"),
+    ("rebase-apply", "a rebase is in progress"),
+    ("BISECT_LOG", "a bisect is in progress"),
 ];
 
 /// Where a repository in the newer of the two formats keeps its refs.

@@ -1,22 +1,21 @@
-//! A working copy on disk: keeps the synced files of one folder in agreement with the cluster, and never loses a byte that a user
-//! wrote. Used by the node and by the light agent alike.
+//! Syncs the task files of one folder with the cluster. Nodes and sync agents both use it.
 //!
-//! [`repo`] is the `git` workflow. The rest is the `live` workflow.
-//!
-//! Read it in this order. [`plan`] is the heart, a pure function: which text did the writer start from, what did they change, what
-//! follows. [`fields`] adds what the change of a text means for runtime fields. [`base`] is what it builds on and what survives a restart. [`scan`] looks, [`mod@write`] replaces, [`git`] says when to keep
-//! still, [`watch`] hints when to look. [`engine`] runs them: one thread per checkout, one small state machine per file. Outside
-//! stand [`Cluster`], what is needed of the cluster, and [`Handle`], what others may ask.
+//! [`repo`] is the `git` workflow. The other modules are the `live` workflow:
 //!
 //! ```text
-//!   save ──▶ watch: a hint ──▶ scan ──▶ plan ──▶ propose ──▶ (cluster) ──▶ applied here ──▶ plan ──▶ write ──▶ base moves
-//!                                 ▲                                                            │
-//!                                 └────────────── what came out of the swap ◀──────────────────┘
+//!   save ──▶ watch ──▶ scan ──▶ plan ──▶ propose ──▶ (cluster) ──▶ plan ──▶ write ──▶ store the new base
+//!                       ▲                                                     │
+//!                       └─────────── a save that raced with the write ◀───────┘
 //! ```
 //!
-//! This crate knows no text algorithm (`zyflow-spec`) and no rule of the state machine (`zyflow-machine`); it doesn't parse, merge
-//! or decide who wins. It never commits, stashes or rebases, never writes outside its checkout but into its own folders, and never
-//! trusts a clock or an event: digests decide. Of events only the order counts, which tells whether git held its lock.
+//! Start with [`plan`], a pure function that chooses the merge base of a save and merges it. [`fields`] derives task
+//! fields from the edit, and [`base`] stores earlier versions across restarts. [`watch`], [`scan`], [`mod@write`] and
+//! [`git`] do the IO, and [`engine`] runs them on one thread per checkout. [`Cluster`] is the interface to the
+//! cluster, and [`Handle`] controls a running checkout.
+//!
+//! File events only trigger a scan: content digests decide whether a file has changed. This crate never commits,
+//! stashes or rebases. Parsing and merging are in `zyflow-spec`. The edits that live sync can lose are listed in
+//! docs/checkouts.md#limits.
 
 #![cfg_attr(
     test,

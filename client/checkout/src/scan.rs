@@ -125,10 +125,10 @@ pub enum Parked {
     #[error(transparent)]
     Undecodable(#[from] DecodeError),
     /// A link, a folder, a pipe, a device.
-    #[error("not a regular file: a link is never followed nor replaced, a pipe or a device never read")]
+    #[error("not a regular file: links, pipes and devices are not synced")]
     NotAFile,
     /// Somebody is resolving a merge by hand.
-    #[error("has conflict markers: resolve them, and it is synced again")]
+    #[error("has conflict markers: resolve them to resume syncing")]
     ConflictMarkers,
     /// It can't be opened.
     #[error("can't be read: {0}")]

@@ -9,7 +9,7 @@ use zyflow_machine::id::Revision;
 use crate::plan::By;
 
 pub(crate) const WRITING_IS_OFF: &str = "the write policy is `off`";
-pub(crate) const NOT_COMMITTED: &str = "has changes that aren't committed, and the write policy is `clean`";
+pub(crate) const NOT_COMMITTED: &str = "updates are paused until you commit this file (the write policy is `clean`)";
 pub(crate) const LEFT_OUT: &str =
     "left out of the work tree by `git sparse-checkout`: neither deleted for others nor written here";
 
@@ -124,15 +124,15 @@ impl FileState {
 impl fmt::Display for FileState {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         out.write_str(match self {
-            Self::Unknown => "not looked at yet",
-            Self::Synced => "in agreement with the cluster",
+            Self::Unknown => "not scanned yet",
+            Self::Synced => "in sync with the cluster",
             Self::Syncing => "under way",
             Self::Unsynced(reason) | Self::Parked(reason) => reason,
             Self::NeedsTake => {
-                "differs from the cluster's text and was never agreed on: say which to take, cluster, local or merge"
+                "differs from the cluster's copy and has never been synced: choose cluster, local or merge"
             }
-            Self::DeletionPending => "gone; if it stays so, the deletion spreads in a while",
-            Self::DeletionHeld => "gone in a way that may not be meant: bring it back, or confirm the deletion",
+            Self::DeletionPending => "missing; it will be deleted everywhere in a few seconds",
+            Self::DeletionHeld => "missing, perhaps by accident: restore it, or confirm the deletion",
         })
     }
 }

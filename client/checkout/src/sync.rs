@@ -301,7 +301,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
 
     fn remember_binding(&mut self) {
         if let Err(error) = self.memory.bind(&self.binding) {
-            tracing::warn!(%error, "the binding could not be stored; tried again at the next change");
+            tracing::warn!(%error, "cannot store the binding; retrying at the next change");
         }
     }
 

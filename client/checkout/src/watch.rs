@@ -66,7 +66,7 @@ impl Watcher {
         let is_overflown = Arc::new(AtomicBool::new(false));
         let mut watcher = Self { inner: None, mode: Mode::Watching, watched: BTreeSet::new(), hints, is_overflown };
         if let Some(name) = remote_file_system(root) {
-            watcher.poll(format!("{name} doesn't tell about changes made elsewhere"));
+            watcher.poll(format!("{name} doesn't report changes made elsewhere"));
             return watcher;
         }
         let overflown = watcher.is_overflown.clone();
@@ -175,7 +175,7 @@ fn hints_of(event: notify::Result<Event>) -> Vec<Hint> {
     let event = match event {
         Ok(event) => event,
         Err(error) => {
-            tracing::warn!(%error, "watching failed; everything is looked at");
+            tracing::warn!(%error, "watching failed; rescanning everything");
             return vec![Hint::Rescan];
         }
     };

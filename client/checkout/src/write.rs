@@ -48,7 +48,7 @@ pub enum WriteError {
     #[error("the file is read-only: chmod u+w lets it be synced")]
     ReadOnly,
     /// The new file couldn't be given the owner of the old one.
-    #[error("the file belongs to user {uid}, group {gid}, which this process can't give to a new file")]
+    #[error("cannot preserve the file's owner (user {uid}, group {gid}): change the owner, or sync as that user")]
     Owner {
         /// The old file's user.
         uid: u32,
@@ -352,7 +352,7 @@ impl Writer<'_> {
     pub fn replace(&self, path: &FilePath, scanned: &Scanned, bytes: &[u8]) -> Result<Written, WriteError> {
         let (folder_path, name) = path.split();
         let folder = self.root.folder(folder_path).map_err(failed("open the folder"))?;
-        let Some(metadata) = folder.metadata(name).map_err(failed("look at the file"))? else {
+        let Some(metadata) = folder.metadata(name).map_err(failed("inspect the file"))? else {
             return Ok(Written::Changed);
         };
         let is_changed = |now: &Metadata| Stamp::from(now) != scanned.stamp && !is_planted(Bug::NoSecondLook);
@@ -504,7 +504,7 @@ impl Writer<'_> {
         let kept = match self.keep.take(&folder, name, path) {
             Ok(kept) => kept,
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Written::Changed),
-            Err(error) => return Err(failed("take the file away")(error)),
+            Err(error) => return Err(failed("remove the file")(error)),
         };
         folder.sync().map_err(failed("sync the folder"))?;
         if matches!(self.keep.read(&kept), Found::Text(text) if text.digest == scanned.digest) {
@@ -534,8 +534,8 @@ fn rename_over(
 ) -> Result<bool, WriteError> {
     let name = path.split().1;
     let is_as_scanned = matches!(read(keep, link), Found::Text(text) if text.digest == scanned.digest);
-    let linked = keep.metadata(link).map_err(failed("look at the old file"))?;
-    let current = folder.metadata(name).map_err(failed("look at the file"))?;
+    let linked = keep.metadata(link).map_err(failed("inspect the old file"))?;
+    let current = folder.metadata(name).map_err(failed("inspect the file"))?;
     let is_same_inode = matches!((&linked, &current), (Some(a), Some(b)) if a.ino() == b.ino());
     if !is_as_scanned || !is_same_inode {
         return Ok(false);

@@ -33,7 +33,7 @@ pub(super) async fn status(context: &Context) -> Result<Report, Failure> {
     for status in statuses.iter().flatten() {
         for v1::Breaker { service, state } in status.breakers.iter().filter(|breaker| breaker.state != "closed") {
             context.remark(&format!(
-                "node {}: the last calls of its {service} have failed, so the breaker is {state}. The node's log says why; `zyflow cluster reset-breakers` closes it",
+                "node {}: recent calls to its {service} failed, so the circuit breaker is {state}. See the node's log; `zyflow cluster reset-breakers` retries now",
                 status.node_id
             ));
         }
@@ -163,7 +163,7 @@ async fn checkouts(context: &Context, client: &Client) -> Result<Result<String, 
         unknown.extend(silent.map(|(node, endpoint)| format!("{} ({endpoint})", Keeper::Node(node))));
         let is_agent_asked = answers.iter().any(|(keeper, _)| matches!(keeper, Keeper::Agent(_)));
         if !is_agent_asked && super::agent::running(context).await?.is_some() {
-            unknown.push("this machine's agent".to_owned());
+            unknown.push("this machine's sync agent".to_owned());
         }
     }
     let all: Vec<_> =
@@ -220,7 +220,7 @@ async fn clients_may(context: &Context, client: &Client) -> Result<String, Strin
         );
     }
     Ok(match everybodys_role(&listed) {
-        None => "a certificate alone gives nobody any rights".to_owned(),
+        None => "a certificate alone grants no permissions".to_owned(),
         Some(v1::Role::Reader) => "everybody with a certificate may read everything".to_owned(),
         Some(_) => "everybody with a certificate may change every project. To end that, give people roles of their own, then run `zyflow auth \
                     revoke clients`"

@@ -27,25 +27,25 @@ const ASK_AGAIN: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Subcommand)]
 pub(super) enum AgentCommand {
-    /// Start the agent now and at every login, as a service of your user.
+    /// Start the sync agent now and at every login, as a user service.
     Start,
-    /// Show whether the agent runs, which files aren't synced yet, and which nodes have failed it.
+    /// Show whether the sync agent runs, which files aren't synced yet, and which nodes it can't reach.
     Status,
-    /// List everyone's agents, with last contact and backlog. For administrators.
+    /// List everyone's sync agents, with last contact and backlog. For administrators.
     List,
-    /// Have the agent call the nodes again at once, after these have kept failing.
+    /// Reconnect now, instead of waiting after repeated failures.
     ResetBreakers,
-    /// Stop the agent until `zyflow agent start`. Your files stay as they are.
+    /// Stop the sync agent until `zyflow agent start`. Your files stay as they are.
     Stop,
-    /// Stop the agent for good and remove its service and what it remembers. Your files stay as they are.
+    /// Stop the sync agent, and remove its service and state. Your files stay as they are.
     Uninstall,
-    /// Run the agent in this terminal until Ctrl-C. The service does this.
+    /// Run the sync agent in this terminal until Ctrl-C.
     Run(RunArgs),
 }
 
 #[derive(Debug, Args)]
 pub(super) struct RunArgs {
-    /// Folder for what the agent remembers [default: zyflow/CLUSTER in your folder for state].
+    /// Folder for the sync state [default: ~/.local/state/zyflow/CLUSTER].
     #[arg(long, value_name = "FOLDER")]
     state: Option<PathBuf>,
 }
@@ -97,7 +97,7 @@ async fn here(context: &Context, args: RunArgs) -> Result<Report, Failure> {
         places = Places { socket: state.join("agent.sock"), state, ..places };
     }
     let stop = CancellationToken::new();
-    let failed = |error: std::io::Error| Failure::new(Code::File, format!("signals can't be heard: {error}"));
+    let failed = |error: std::io::Error| Failure::new(Code::File, format!("cannot handle signals: {error}"));
     let mut signals = Signals::new().map_err(failed)?;
     let told = stop.clone();
     tokio::spawn(async move {
@@ -122,13 +122,13 @@ pub(super) async fn ensure(context: &Context) -> Result<(), Failure> {
             // A courtesy: a closed stderr changes nothing.
             let _ = writeln!(
                 std::io::stderr(),
-                "the agent runs, but only until this machine restarts: it can't be a service of your user ({reason})"
+                "the sync agent runs only until this machine restarts, because it can't be installed as a user service ({reason})"
             );
         }
         let end = Instant::now() + STARTS_WITHIN;
         while connect(&places.socket).await?.is_none() {
             if Instant::now() >= end {
-                let message = format!("the agent doesn't answer: {} shows why", service::log_of(&places, &cluster));
+                let message = format!("the sync agent isn't responding: see {}", service::log_of(&places, &cluster));
                 return Err(Failure::new(Code::Precondition, message));
             }
             sleep(ASK_AGAIN).await;
@@ -139,7 +139,7 @@ pub(super) async fn ensure(context: &Context) -> Result<(), Failure> {
 
 /// The agent of this machine, which has to run.
 async fn required(context: &Context) -> Result<Channel, Failure> {
-    let message = "no agent runs on this machine for this profile: start it with `zyflow agent start`";
+    let message = "no sync agent is running for this profile: start it with `zyflow agent start`";
     running(context).await?.ok_or_else(|| Failure::new(Code::Precondition, message))
 }
 
@@ -171,12 +171,10 @@ async fn status(context: &Context) -> Result<Report, Failure> {
             "breakers": by_node,
         }));
     }
-    for v1::Breaker { service: node, state } in &breakers {
-        let advice = match state.as_str() {
-            "closed" => "",
-            _ => ", as the last connection to it failed; `zyflow agent reset-breakers` closes it",
-        };
-        context.remark(&format!("node {node}: the breaker is {state}{advice}"));
+    for v1::Breaker { service: node, state } in breakers.iter().filter(|breaker| breaker.state != "closed") {
+        context.remark(&format!(
+            "node {node}: the last connection failed, so its circuit breaker is {state}; `zyflow agent reset-breakers` retries now"
+        ));
     }
     let columns = &["path", "project", "synced", "unsynced", "state"];
     Ok(Output::List { columns, items, revision: None }.into())
@@ -207,7 +205,7 @@ async fn stop(context: &Context) -> Result<Report, Failure> {
 
 async fn uninstall(context: &Context) -> Result<Report, Failure> {
     let places = places(context)?;
-    context.confirm("Stop syncing the folders of this machine, and forget what was synced? Your files stay.")?;
+    context.confirm("Stop syncing this machine's folders and delete the sync state? Your files stay.")?;
     service::uninstall(&context.profile()?.cluster).map_err(|reason| unstopped(&reason))?;
     agent::end(&places).await?;
     agent::forget(&places)?;
@@ -215,5 +213,5 @@ async fn uninstall(context: &Context) -> Result<Report, Failure> {
 }
 
 fn unstopped(reason: &str) -> Failure {
-    Failure::new(Code::Precondition, format!("the service of the agent can't be stopped: {reason}"))
+    Failure::new(Code::Precondition, format!("cannot stop the sync agent's service: {reason}"))
 }

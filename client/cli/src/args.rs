@@ -25,7 +25,7 @@ pub struct Cli {
 
 #[derive(Debug, Subcommand)]
 pub(super) enum Command {
-    /// Start syncing a folder: finds its task files, creates or picks the project, and starts the agent.
+    /// Start syncing a folder: finds its task files, creates or picks the project, and starts the sync agent.
     Init(crate::init::InitArgs),
     /// Run a cluster on this machine to try ZyFlow, with demo checkouts or a folder of your own, until Ctrl-C.
     Dev(dev::DevArgs),
@@ -35,7 +35,7 @@ pub(super) enum Command {
     Status,
     /// Look for problems with the profile, certificates, nodes and checkouts.
     Doctor,
-    /// Print a link that signs you in to the web console: a live board, conflicts, history, rights and nodes.
+    /// Print a link that signs you in to the web console: a live board, conflicts, history, permissions and nodes.
     Console,
     /// Sign in with your organisation's account on a machine without a browser, and print a token for MCP and HTTP.
     Login(console::LoginArgs),
@@ -49,13 +49,13 @@ pub(super) enum Command {
     /// Show or change the data key, which encrypts everything that the cluster stores.
     #[command(subcommand)]
     Key(key::KeyCommand),
-    /// Manage who may do what: roles, groups and tokens of people, agents and nodes.
+    /// Manage permissions: roles, groups and tokens.
     #[command(subcommand)]
     Auth(auth::AuthCommand),
-    /// Manage checkouts: folders whose task files are kept in sync with a project, by this machine's agent or by a node.
+    /// Manage checkouts: folders whose task files are synced with a project, by the sync agent or by a node.
     #[command(subcommand)]
     Checkout(checkout::CheckoutCommand),
-    /// Sync checkouts on this machine without making it a node.
+    /// Manage the sync agent: the background service that syncs checkouts on a workstation.
     #[command(subcommand)]
     Agent(agent::AgentCommand),
     /// Print what coding agents need to know to work on tasks, for your AGENTS.md.
@@ -65,10 +65,10 @@ pub(super) enum Command {
     /// Collect what a maintainer needs to find a fault.
     #[command(subcommand)]
     Debug(debug::DebugCommand),
-    /// Manage projects: named sets of changes.
+    /// Manage projects: named sets of task files.
     #[command(subcommand)]
     Project(project::ProjectCommand),
-    /// Manage changes: each is the text and the tasks of one tasks.md file.
+    /// Manage changes. A change is one task file, as in OpenSpec.
     #[command(subcommand)]
     Change(change::ChangeCommand),
     /// Show, edit and claim tasks. TASK is an id from `zyflow task list`, or CHANGE#1.2 for task 1.2 of a change.
@@ -84,7 +84,7 @@ pub(super) enum Command {
     /// Let git merge ticks on neighbouring lines without a conflict.
     #[command(subcommand)]
     MergeDriver(crate::merge_driver::MergeDriverCommand),
-    /// Import tasks from beads, Backlog.md, GitHub issues or ZyFlow until 0.6; a repeated import changes nothing.
+    /// Import tasks from beads, Backlog.md, GitHub issues or the legacy ZyFlow app; a repeated import changes nothing.
     Import(import::ImportArgs),
     /// Print the text of a change; check and merge task files.
     #[command(subcommand)]
@@ -100,11 +100,11 @@ pub(super) enum Command {
     Retention(retention::RetentionCommand),
     /// Restore an earlier state of everything, a project or a change, on every machine; first creates a rollback point to undo it with.
     Rollback(rollback::RollbackArgs),
-    /// Show what changed between two moments: texts and task fields.
+    /// Show how texts and task fields changed between two revisions, times or rollback points.
     Diff(diff::DiffArgs),
     /// Show the history: what happened, when and by whom.
     Log(log::LogArgs),
-    /// Apply past events again on a node, apart from its state, and check that the result is the same.
+    /// Replay past events on a scratch copy of the state, and check that the result is the same.
     Replay(replay::ReplayArgs),
     /// Query the state in SQL, change tasks with it, or export everything as an SQLite file.
     Sql(sql::SqlArgs),

@@ -24,9 +24,9 @@ use super::report::{Output, Report};
 
 #[derive(Debug, Subcommand)]
 pub(super) enum BackupCommand {
-    /// Create a backup, or add to it what is new since the last time. Works with any node, even without a quorum.
+    /// Create a backup, or add the changes since the last one. Works with any node, even without a quorum.
     Create {
-        /// Place of the backup: a folder, or `s3://BUCKET/PREFIX`.
+        /// Destination: a folder, or `s3://BUCKET/PREFIX`.
         dest: String,
         /// Start a new full backup instead of adding to the last one.
         #[arg(long)]
@@ -34,12 +34,12 @@ pub(super) enum BackupCommand {
     },
     /// List the files of a backup, which revisions each holds, and which data keys they need.
     List {
-        /// Place of the backup: a folder, or `s3://BUCKET/PREFIX`.
+        /// Destination: a folder, or `s3://BUCKET/PREFIX`.
         dest: String,
     },
     /// Check that a backup is complete and undamaged; with the data key, also that the state can be restored from it.
     Verify {
-        /// Place of the backup: a folder, or `s3://BUCKET/PREFIX`.
+        /// Destination: a folder, or `s3://BUCKET/PREFIX`.
         dest: String,
         /// File with the data key.
         #[arg(long, value_name = "FILE")]
@@ -47,7 +47,7 @@ pub(super) enum BackupCommand {
     },
     /// Create the data folder for the first node of a new cluster from a backup.
     Restore {
-        /// Place of the backup: a folder, or `s3://BUCKET/PREFIX`.
+        /// Destination: a folder, or `s3://BUCKET/PREFIX`.
         dest: String,
         /// Configuration of that node: a new cluster name, the old lineage and data key, and an empty data folder.
         #[arg(long, value_name = "FILE")]

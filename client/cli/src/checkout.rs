@@ -88,7 +88,8 @@ impl fmt::Display for Keeper {
 pub(super) enum CheckoutCommand {
     /// Keep the task files of a folder in sync with a project. Outside the node's `checkouts.roots` this needs an administrator's certificate.
     Add(AddArgs),
-    /// Bring a folder in step by step, or back out: observe, mirror, both. Says whether the step is safe, and makes a rollback point first.
+    /// Adopt live sync in steps, or step back: observe, mirror, both. Checks that the step is safe, and creates a
+    /// rollback point first.
     Mode(mode::ModeArgs),
     /// List the checkouts of all nodes.
     List,
@@ -103,7 +104,7 @@ pub(super) enum CheckoutCommand {
     Resume(PathArgs),
     /// Read every file of a checkout again.
     Rescan(RescanArgs),
-    /// Stop syncing a folder for good; its files stay.
+    /// Stop syncing a folder; its files stay.
     Remove(PathArgs),
 }
 
@@ -117,7 +118,7 @@ pub(super) struct AddArgs {
     /// Which text to use for files that differ from the cluster's when the folder is added.
     #[arg(long, value_enum)]
     take: Option<TakeArg>,
-    /// When the node may write the edits of others into files [default: clean].
+    /// When the edits of others may be written into files [default: clean].
     #[arg(long, value_enum)]
     write: Option<WriteArg>,
     /// How its files write the status of tasks, for example kiro or kiro,~=blocked [default: as the project says, otherwise detected for each
@@ -181,7 +182,7 @@ impl From<TakeArg> for zyflow_checkout::Take {
 enum WriteArg {
     /// Never; edits in the folder are still sent.
     Off,
-    /// As always, but a file that git tracks only while it is as committed, or as the node wrote it.
+    /// Always, except into a tracked file that has your uncommitted edits.
     Clean,
     /// Always.
     Always,
@@ -242,7 +243,7 @@ fn looked(node: &Keeper, path: &str, what: &str, pending: Option<String>) -> Rep
     let Some(reason) = pending else { return done(node, path, what) };
     let item = json!({ "node": node.shown(), "path": path, "done": "not yet" });
     let message = format!(
-        "the files of {path} can't be read yet: {reason}. They are read as soon as that is over; `zyflow checkout list` shows when"
+        "the files of {path} can't be read yet: {reason}. Sync resumes automatically; see `zyflow checkout list`"
     );
     Report { output: Output::One { item, revision: None }, failure: Some(Failure::new(Code::Precondition, message)) }
 }
@@ -266,7 +267,7 @@ async fn add(context: &Context, client: &Client, args: AddArgs) -> Result<Report
     });
     let path = absolute(&args.path).await?;
     if is_of_system(Path::new(&path)) {
-        context.confirm(&format!("{path} belongs to the system. Sync it, and write task files into it?"))?;
+        context.confirm(&format!("{path} is a system folder. Sync it, and write task files into it?"))?;
     }
     let mut request = v1::CheckoutAddRequest {
         path: path.clone(),
@@ -328,8 +329,8 @@ async fn add(context: &Context, client: &Client, args: AddArgs) -> Result<Report
     }
     let failure = (!waiting.is_empty()).then(|| {
         let message = format!(
-            "the folder was added, but these files aren't synced, because they differ from the cluster's: {}. Say which text to use: \
-             `zyflow checkout rescan {} --take cluster`, local or merge",
+            "the folder was added, but these files aren't synced, because they differ from the cluster's: {}. \
+             Choose a version: `zyflow checkout rescan {} --take cluster`, local or merge",
             waiting.join(", "),
             found.path
         );

@@ -31,9 +31,9 @@ pub(super) async fn preview(
     let (waiting, replaced) = risks(&items);
     context.remark(&match (waiting, replaced) {
         (0, 0) => "nothing was changed. Adding the folder replaces no text".to_owned(),
-        (0, _) => format!("nothing was changed. Texts that would be replaced by others: {replaced}"),
+        (0, _) => format!("nothing was changed. Files that would be overwritten: {replaced}"),
         _ => format!(
-            "nothing was changed. Files that would wait until you say whose text counts: {waiting}. See here what --take merge, local or cluster would do"
+            "nothing was changed. Files that differ and need a decision: {waiting}. Add --take merge, local or cluster to preview it"
         ),
     });
     Ok(Output::List { columns: &["path", "what"], items, revision: None }.into())
@@ -72,8 +72,8 @@ pub(super) async fn effects(
                 outcome(file.as_str(), &scanned.text, &side, take)
             }
             Found::Parked(reason) => format!("left alone: {reason}"),
-            Found::Locked => "looked at again, as another program has locked it".to_owned(),
-            Found::Unstable | Found::Absent => "looked at again, as it is changing now".to_owned(),
+            Found::Locked => "retried later, as another program has locked it".to_owned(),
+            Found::Unstable | Found::Absent => "retried later, as it is being written".to_owned(),
         };
         items.push(item(file.as_str(), &what));
     }

@@ -38,14 +38,14 @@ const ANSWER_MARGIN: Duration = Duration::from_millis(250);
 pub(super) enum ClusterCommand {
     /// Show the members, and the node ids that can't be used again.
     Status,
-    /// Have the nodes ask their outside services (Redis, webhook, vault, collector) again at once, after these have kept failing.
+    /// Retry failing outside services (Redis, webhook, vault, trace collector) now.
     ResetBreakers,
     /// Create a new cluster with this machine as its first node: creates the CA, certificates, keys, configuration and your profile.
     Create(CreateArgs),
     /// Form a new cluster from running nodes that belong to none yet. All of them must answer.
     Init {
-        /// A first member: its node id and peer address, and its API address if clients reach it elsewhere than it says itself; may be repeated
-        /// [default: only the node that is asked].
+        /// An initial member: its node id, peer address and optional API address; may be repeated [default: only the
+        /// first node of the profile].
         #[arg(long = "member", value_name = "ID=ADDRESS[,API]", value_parser = member)]
         members: Vec<v1::Member>,
     },
@@ -73,7 +73,7 @@ pub(super) enum ClusterCommand {
         /// The node's id.
         id: u64,
     },
-    /// Remove a member for good; its id can't be used again.
+    /// Permanently remove a member; its id can't be used again.
     Remove {
         /// The node's id.
         id: u64,
@@ -88,7 +88,7 @@ pub(super) enum ClusterCommand {
         #[arg(long, value_name = "ADDRESS")]
         api: Option<String>,
     },
-    /// Begin a new cluster with what a surviving node has, after a majority was lost for good.
+    /// Create a new cluster from a surviving node's data, after a majority is permanently lost.
     Recover(RecoverArgs),
     /// Show whether all nodes run the new release; only then does the cluster use its new features.
     Upgrade(UpgradeArgs),
@@ -150,7 +150,7 @@ pub(super) async fn run(context: &Context, command: ClusterCommand) -> Result<Re
             changed(node_id, "learner", at_leader(context, call).await?.revision)
         }
         ClusterCommand::Remove { id: node_id } => {
-            context.confirm(&format!("Remove node {node_id} for good? Its id is never used again."))?;
+            context.confirm(&format!("Remove node {node_id} permanently? Its id is never used again."))?;
             let call = |mut admin: Admin, timeout_ms| async move {
                 admin.remove_member(v1::RemoveMemberRequest { node_id, timeout_ms }).await
             };

@@ -84,5 +84,5 @@ pub(super) async fn login(context: &Context, args: LoginArgs) -> Result<Report, 
             pause += POLL_PAUSE;
         }
     }
-    Err(Failure::new(Code::Timeout, "nobody has entered the code: run the command again"))
+    Err(Failure::new(Code::Timeout, "the code was not entered in time: run the command again"))
 }

@@ -181,7 +181,7 @@ impl Context {
 fn ask(question: &str) -> Result<(), Failure> {
     let refused = |reason: &str| Err(Failure::new(Code::Usage, format!("{question} {reason}")));
     if !(std::io::stdin().is_terminal() && std::io::stderr().is_terminal()) {
-        return refused("Nothing was done, because there is no terminal to ask this at: confirm it with --yes");
+        return refused("Nothing was done, because there is no terminal to prompt on: confirm it with --yes");
     }
     let failed = |error: std::io::Error| {
         Failure::new(Code::File, format!("the answer can't be read from the terminal: {error}"))

@@ -37,7 +37,7 @@ pub(super) struct CreateArgs {
     /// The name in your certificate, with which you administer the cluster [default: yours on this machine].
     #[arg(long, value_name = "NAME")]
     admin: Option<String>,
-    /// Start it too: the service of the installed package.
+    /// Also start the package's systemd service.
     #[arg(long)]
     service: bool,
 }
@@ -98,16 +98,15 @@ async fn begin(context: &Context, client: &Client) -> Result<(), Failure> {
                 client.admin(0, context.within(), call).await?;
             }
             Err(error) if Instant::now() >= end => {
-                let message = format!(
-                    "the service was started and doesn't answer: {error}; `journalctl -u zyflowd` has its reasons"
-                );
+                let message =
+                    format!("the service was started but isn't responding: {error}; see `journalctl -u zyflowd`");
                 return Err(Failure::new(error.code(), message));
             }
             // It hasn't begun to serve, or to lead.
             Ok(_) | Err(_) => {}
         }
         if Instant::now() >= end {
-            return Err(Failure::new(Code::Timeout, "the new node doesn't lead yet: `zyflow status` shows why"));
+            return Err(Failure::new(Code::Timeout, "the new node isn't the leader yet: see `zyflow status`"));
         }
         sleep(LOOK_PAUSE).await;
     }

@@ -46,7 +46,7 @@ pub(super) enum DebugCommand {
         /// Configuration of a node on this machine, to add it without its secrets, and that node's metrics [default: that of the service].
         #[arg(long, value_name = "FILE")]
         config: Vec<PathBuf>,
-        /// File with a token for the metrics, where the node has `http.require_token`.
+        /// File with a token for the metrics, if the node sets `http.require_token`.
         #[arg(long, value_name = "FILE")]
         token_file: Option<PathBuf>,
     },

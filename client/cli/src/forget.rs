@@ -58,7 +58,7 @@ pub(super) async fn run(context: &Context, args: ForgetArgs) -> Result<Report, F
         return Ok(Output::One { item, revision: None }.into());
     }
     context.confirm(&format!(
-        "{} records and {} older versions contain it, since revision {first}. Replace it with `{MARK}` everywhere, for good?",
+        "{} records and {} older versions contain it, since revision {first}. Permanently replace it with `{MARK}` everywhere?",
         found.records, found.versions
     ))?;
     let done = ask(context, &texts, false).await?;
@@ -66,8 +66,8 @@ pub(super) async fn run(context: &Context, args: ForgetArgs) -> Result<Report, F
     let left = wait(context, revision).await?;
     item["forgotten_at"] = revision.into();
     item["backups"] = backups.into();
-    item["then"] = "change the secret itself: git, editors and whoever read it may still have it. Begin new backups with `zyflow backup create \
-                    DEST` and delete the older ones"
+    item["then"] = "change the secret itself: git, editors and earlier readers may still have it. Start new \
+                    backups with `zyflow backup create DEST` and delete the older ones"
         .into();
     Ok(Report { output: Output::One { item, revision: None }, failure: not_gone(&left) })
 }
@@ -79,9 +79,9 @@ fn not_found(left: &[Node]) -> Failure {
         return Failure::new(Code::NotFound, message);
     }
     let nodes = left.iter().map(|node| match node {
-        Node { node_id, is_away: true, .. } => format!("node {node_id} can't be asked"),
+        Node { node_id, is_away: true, .. } => format!("node {node_id} is unreachable"),
         Node { node_id, left, .. } => {
-            format!("node {node_id} isn't done with texts that were forgotten before ({left})")
+            format!("node {node_id} is still removing texts from an earlier `forget` ({left})")
         }
     });
     let message = format!(
@@ -96,7 +96,7 @@ fn not_found(left: &[Node]) -> Failure {
 fn not_gone(left: &[Node]) -> Option<Failure> {
     let nodes: Vec<String> = left.iter().map(|node| format!("node {}: {}", node.node_id, node.left)).collect();
     let message = format!(
-        "nobody can read the text any more, but it isn't gone from all disks yet: {}. Repeat the command later to check",
+        "the text can no longer be read, but it isn't gone from all disks yet: {}. Repeat the command later to check",
         nodes.join("; ")
     );
     (!left.is_empty()).then(|| Failure::new(Code::Behind, message))
@@ -132,7 +132,8 @@ async fn wait(context: &Context, revision: u64) -> Result<Vec<Node>, Failure> {
         }
         if std::io::stderr().is_terminal() && !std::mem::replace(&mut is_told, true) {
             // A courtesy: a closed stderr changes nothing.
-            let _ = writeln!(std::io::stderr(), "nobody can read it any more; waiting until it is gone from all disks");
+            let _ =
+                writeln!(std::io::stderr(), "the text can no longer be read; waiting until it is gone from all disks");
         }
         sleep(LOOK).await;
     }
@@ -201,10 +202,10 @@ mod tests {
         let away = not_found(&[node(2, "it is down", true)]);
         assert_eq!(away.code, Code::Behind);
         assert!(away.message.contains("no node that answered has that text"), "{}", away.message);
-        assert!(away.message.contains("node 2 can't be asked"), "{}", away.message);
+        assert!(away.message.contains("node 2 is unreachable"), "{}", away.message);
         let busy = not_found(&[node(3, "a checkout keeps a replaced file", false)]);
         assert!(
-            busy.message.contains("node 3 isn't done with texts that were forgotten before (a checkout"),
+            busy.message.contains("node 3 is still removing texts from an earlier `forget` (a checkout"),
             "{}",
             busy.message
         );

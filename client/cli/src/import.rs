@@ -36,7 +36,7 @@ pub(super) struct ImportArgs {
     /// Project that the tasks go to.
     #[arg(long, value_name = "NAME")]
     project: String,
-    /// Program that wrote the file [default: as it looks].
+    /// Program that wrote the file [default: detected].
     #[arg(long, value_name = "PROGRAM", value_enum)]
     from: Option<Program>,
     /// Where tasks go that have no file of their own [default: openspec/changes/imported-PROGRAM/tasks.md].
@@ -185,7 +185,7 @@ fn forbidden(source: &Source, found: &[Found], lines: &[Lines], project: &Projec
         }
     }
     let told = steps.iter().map(|((from, to), count)| {
-        format!("tasks that stay {from}, because project {} allows no step from there to {to}: {count}", project.name)
+        format!("tasks that stay {from}, because project {} forbids the transition to {to}: {count}", project.name)
     });
     told.collect()
 }
@@ -325,8 +325,7 @@ impl Import<'_> {
     async fn propose(&self, body: Body, what: &str) -> Result<Revision, Failure> {
         let outcome = self.session.propose(body, self.context.within()).await?;
         let failed = |failure: Failure| {
-            let next =
-                "The import stopped there; repeat it to go on, or undo it with the newest point of `zyflow point list`";
+            let next = "The import stopped there; repeat it to continue, or undo it with the newest point of `zyflow point list`";
             Failure::new(failure.code, format!("{}. {next}", failure.message))
         };
         Ok(accepted(outcome, what).map_err(failed)?.0)

@@ -57,7 +57,7 @@ enum RoleArg {
 pub(super) struct JoinArgs {
     /// The link that `zyflow invite` printed; - reads it from standard input.
     link: String,
-    /// A folder to sync from now on: starts the agent of this machine, which keeps it in sync.
+    /// A folder to sync; starts this machine's sync agent.
     path: Option<PathBuf>,
     /// The project to sync the folder with [default: the only one that you may see].
     #[arg(long, value_name = "NAME", requires = "path")]

@@ -32,7 +32,7 @@ pub(super) struct TokenArgs {
     /// What the node may become: a learner, or a voter (which joins as a learner too, until it is promoted).
     #[arg(long, value_enum, default_value_t = JoinRole::Learner)]
     role: JoinRole,
-    /// How long the token is good, as 10m; a day at most.
+    /// How long the token is valid, for example 10m; at most a day.
     #[arg(long, value_name = "TIME", default_value = "60m", value_parser = zyflow_commands::options::duration)]
     ttl: Duration,
 }
@@ -50,7 +50,7 @@ pub(super) struct JoinArgs {
     /// How others reach this machine: an address or a name. The ports are 7101 and 7201.
     #[arg(long, value_name = "HOST", required_unless_present_all = ["peer", "api"])]
     address: Option<String>,
-    /// Folder for the node's files: new, empty, or of an earlier try with this token.
+    /// Folder for the node's files: new, empty, or from an earlier attempt with this token.
     #[arg(long, value_name = "FOLDER", default_value = FOLDER)]
     dir: PathBuf,
     /// HOST:PORT of its peer port, as the other nodes reach it.
@@ -68,7 +68,7 @@ pub(super) struct JoinArgs {
     /// How long to wait until the node was started and has caught up.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = zyflow_commands::options::duration)]
     wait: Duration,
-    /// Start it too: the service of the installed package.
+    /// Also start the package's systemd service.
     #[arg(long, conflicts_with = "prepare")]
     service: bool,
     /// Only make the folder ready.
@@ -186,14 +186,15 @@ fn unready(what: &str, said: &str) -> Failure {
 
 /// Gives the files of a node to the service's user, and makes its data folder.
 fn ready_for_service(folder: &std::path::Path) -> Result<(), Failure> {
-    let file =
-        |error: std::io::Error| unready("the node's files can't be given to the service's user", &error.to_string());
+    let file = |error: std::io::Error| {
+        unready("cannot make the service's user the owner of the node's files", &error.to_string())
+    };
     service::hand_over(folder).map_err(file)?;
     if data_of(folder).join("IDENTITY").exists() {
         return Ok(());
     }
     let zyflowd = find_zyflowd().map_err(|error| unready("there is no zyflowd", &error.to_string()))?;
-    service::make_data(&zyflowd, folder).map_err(|said| unready("the data folder can't be made", &said))
+    service::make_data(&zyflowd, folder).map_err(|said| unready("cannot create the data folder", &said))
 }
 
 /// Starts a node whose other files are there as a service.

@@ -4,8 +4,7 @@
 //! Each command is a function from its arguments and a [`Context`] to a report or a
 //! [`Failure`]. Results go to stdout, everything else to stderr; the exit code is the failure's (`docs/errors`).
 //!
-//! Runs on a single-thread runtime: one process, a few calls, and in `bench` many small messages, for which threads that
-//! wake each other cost more than they win.
+//! The runtime has one thread: for a few small calls, waking other threads costs more than it saves.
 
 mod admin;
 mod agent;
@@ -66,7 +65,14 @@ use zyflow_sdk::Code;
 /// Parses the process's arguments, does what they say, prints, and gives the exit code.
 #[must_use]
 pub fn main() -> ExitCode {
-    let cli: Cli = options::parse(&std::env::args_os().collect::<Vec<_>>()).unwrap_or_else(|error| error.exit());
+    main_with_version(env!("CARGO_PKG_VERSION"))
+}
+
+/// Like [`main`], with the text that `--version` prints.
+#[must_use]
+pub fn main_with_version(version: &'static str) -> ExitCode {
+    let cli: Cli =
+        options::parse(&std::env::args_os().collect::<Vec<_>>(), Some(version)).unwrap_or_else(|error| error.exit());
     let format = cli.global.output;
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let result = match runtime {

@@ -23,7 +23,7 @@ pub(super) async fn serve(context: &Context, args: McpArgs) -> Result<Report> {
     let (id, _lock) = workspace::exclusive_worker_id(&first.worker.id);
     let workspace = workspace::with_project(&first).await;
     drop(first);
-    let failed = |reason: String| Failure::new(Code::File, format!("the agent can't be served: {reason}"));
+    let failed = |reason: String| Failure::new(Code::File, format!("the MCP server failed: {reason}"));
     let context = Context::new(Global { at: None, ..context.global.clone() });
     let connect = move || {
         let mut caller = context.caller()?;

@@ -95,7 +95,9 @@ async fn reword(caller: &Caller, data: &Data, now: ClusterTime, value: &mut Valu
         Data::Conflicts(_) => value.as_array_mut().into_iter().flatten().for_each(conflict),
         Data::Principal(_) => name_kind(value),
         Data::Principals(all) => *value = all.iter().map(principal).collect(),
-        Data::Confirmed(_) => *value = json!({ "now": "the rights are confirmed: everybody is served again" }),
+        Data::Confirmed(_) => {
+            *value = json!({ "now": "permissions are confirmed: the cluster serves all users again" })
+        }
         Data::OwnPermissions(own) => {
             value["role"].take();
             value["role everywhere"] = permission::explain_role(caller, own).await.into();

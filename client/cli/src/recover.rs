@@ -29,10 +29,10 @@ pub(super) struct RecoverArgs {
     /// Configuration of the new cluster's first node: a new cluster name, the old lineage and data key, and an empty data folder.
     #[arg(long, value_name = "FILE", required_unless_present = "dry_run")]
     config: Option<PathBuf>,
-    /// Folder for the backup that is made on the way, and stays. It must not exist yet.
+    /// Folder for the backup that the recovery creates. It must not exist yet.
     #[arg(long, value_name = "DIR", default_value = "zyflow-recovered")]
     backup: PathBuf,
-    /// Leave out the entries that the node doesn't know to be committed: for a node that was cut off while the others went on.
+    /// Leave out entries not known to be committed. Use it if the node was partitioned while the others kept writing.
     #[arg(long)]
     committed_only: bool,
     /// Only show what the node has, for example to compare it with another survivor.
@@ -74,7 +74,7 @@ pub(super) async fn run(context: &Context, args: RecoverArgs) -> Result<Report, 
     let (mut item, salvaged) = salvage(&args, Some(folder.path())).await?;
     let told = salvaged.told(args.committed_only);
     context
-        .confirm(&format!("{told} No node of the old cluster may ever start again. Begin a new cluster with this?"))?;
+        .confirm(&format!("{told} No node of the old cluster may ever start again. Create a new cluster from this?"))?;
     let restored = item_of(backup::restore(folder.path().to_owned(), config.clone(), None).await?);
     for field in ["data", "cluster", "node", "revision"] {
         item[field] = restored[field].clone();
@@ -97,8 +97,8 @@ async fn refuse_answering(context: &Context, from: &Path) -> Result<(), Failure>
     let running: Vec<_> = statuses.iter().flatten().filter(|status| Some(&*status.cluster) == cluster).collect();
     // A node names a leader only while it hears of a majority behind it.
     if running.iter().any(|status| status.leader.is_some()) {
-        let message = "the cluster has a majority and goes on by itself, so nothing was done: replace the lost nodes \
-             (`zyflow cluster remove`, `zyflow cluster token`)";
+        let message = "the cluster still has a majority, so nothing was done: replace the lost nodes (`zyflow cluster \
+             remove`, `zyflow cluster token`)";
         return Err(Failure::new(Code::Precondition, message));
     }
     if running.is_empty() {
@@ -106,7 +106,7 @@ async fn refuse_answering(context: &Context, from: &Path) -> Result<(), Failure>
     }
     let running: Vec<u64> = running.iter().map(|status| status.node_id).collect();
     let message = format!(
-        "the old cluster still runs on {}, so nothing was done. If its majority is lost for good, stop all of its nodes and run this again",
+        "the old cluster still runs on {}, so nothing was done. If its majority is permanently lost, stop all of its nodes and run this again",
         nodes(&running)
     );
     Err(Failure::new(Code::Precondition, message))
@@ -140,11 +140,9 @@ impl Salvaged {
             entries => format!("{entries} log entries"),
         };
         let tail = match (self.uncommitted_entries, is_committed_only) {
-            (0, _) => "It knew all of its log to be committed.".to_owned(),
-            (_, false) => format!("That includes {tail} that it didn't know to be committed."),
-            (_, true) => format!(
-                "That leaves out {tail} that it didn't know to be committed, though clients may have been told so."
-            ),
+            (0, _) => "Its whole log is committed.".to_owned(),
+            (_, false) => format!("That includes {tail} not known to be committed."),
+            (_, true) => format!("That leaves out {tail} not known to be committed, but possibly acknowledged."),
         };
         let lost = if self.other_members.is_empty() {
             "It was the only member.".to_owned()

@@ -232,7 +232,7 @@ async fn checkouts(context: &Context, client: &Client, project: Option<&str>) ->
             "task": "",
             "id": "",
             "field": "checkouts",
-            "expected": "an answer of every node",
+            "expected": "a response from every node",
             "actual": failure.message,
             "action": "check that the node runs; its checkouts are synced when it is back",
             "fix": Fix::None,

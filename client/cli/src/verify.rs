@@ -34,7 +34,7 @@ const LOCATE_WITHIN_MIN: Duration = Duration::from_mins(1);
 const DIGEST_CHARS: usize = 12;
 
 /// What stands for the row where every node that answers differs.
-const NO_REFERENCE: &str = "not found: no node is sound enough to compare with";
+const NO_REFERENCE: &str = "not found: there is no healthy node to compare with";
 
 #[derive(Debug, Args)]
 pub(super) struct VerifyArgs {

@@ -18,7 +18,7 @@ use crate::{Data, Reply};
 pub enum AuthCommand {
     /// Show your name in the cluster and what you may do.
     Who,
-    /// Check whether you, or somebody else, have a role; exits with 6 if not.
+    /// Check whether you, or another user, have a role; exits with 6 if not.
     Check {
         /// The role: reader, member or admin.
         #[arg(value_parser = Role::from_str)]
@@ -26,16 +26,16 @@ pub enum AuthCommand {
         /// Only in this project [default: in all projects, and for the cluster itself].
         #[arg(long, value_name = "NAME")]
         project: Option<String>,
-        /// Check this person, agent or node instead of yourself; that somebody has an administrator's certificate doesn't count.
+        /// Check this user, service account or node instead of yourself. Administrator certificates are not considered.
         #[arg(long = "of", value_name = "NAME")]
         whose: Option<String>,
     },
-    /// List the people, agents, nodes and groups whose rights were set.
+    /// List the users, service accounts, nodes and groups that have permissions.
     List {
         /// Show only this one.
         name: Option<String>,
     },
-    /// Give a person, an agent, a node or a group a role; it replaces the one they had there.
+    /// Give a user, service account, node or group a role, replacing the previous one.
     Grant {
         /// Who gets the role; the group `clients` is everybody with a client certificate.
         name: String,
@@ -46,7 +46,7 @@ pub enum AuthCommand {
         #[arg(long, value_name = "NAME")]
         project: Option<String>,
     },
-    /// Take a role away from a person, an agent, a node or a group.
+    /// Revoke a role from a user, service account, node or group.
     Revoke {
         /// Who loses the role.
         name: String,
@@ -54,7 +54,7 @@ pub enum AuthCommand {
         #[arg(long, value_name = "NAME")]
         project: Option<String>,
     },
-    /// Add somebody to a group, or remove them from it.
+    /// Add a user to a group, or remove them from it.
     Group {
         /// Who is added or removed.
         name: String,
@@ -64,7 +64,7 @@ pub enum AuthCommand {
         #[arg(long)]
         leave: bool,
     },
-    /// Set whom an agent works for; it never gets more rights than they have.
+    /// Set the owner of a service account (an `agent` certificate); it never has more permissions than its owner.
     Owner {
         /// The agent.
         agent: String,
@@ -73,9 +73,10 @@ pub enum AuthCommand {
     },
     /// Create an access token for a program that can't use a certificate, or revoke one. The token is shown only once.
     Token(TokenArgs),
-    /// End the access of a person, an agent, a node or a group for good: certificates, tokens and open connections.
+    /// Permanently remove a user, service account, node or group: certificates, tokens and open connections.
     Remove(RemoveArgs),
-    /// After a restore from a backup, confirm that the rights are correct; until then only administrators have access.
+    /// After a restore from a backup, confirm that the permissions are correct; until then only administrators have
+    /// access.
     Confirm,
 }
 
@@ -85,7 +86,7 @@ pub struct TokenArgs {
     /// What the token is for.
     #[arg(required_unless_present = "end")]
     note: Option<String>,
-    /// Highest role of the token; it never gets more rights than its owner.
+    /// Highest role of the token; it never has more permissions than its owner.
     #[arg(long, default_value_t = Role::Reader, value_parser = Role::from_str)]
     role: Role,
     /// Limit the token to this project.
@@ -105,7 +106,7 @@ pub struct TokenArgs {
 /// The arguments of `zyflow auth remove`.
 #[derive(Debug, Args)]
 pub struct RemoveArgs {
-    /// A person, an agent, a group or a node (`node-4`), also one that never joined.
+    /// A user, service account, group or node (`node-4`), even one that never joined.
     name: String,
     /// Release the tasks that they have claimed, and unassign their open tasks.
     #[arg(long, conflicts_with = "give_to")]

@@ -100,14 +100,14 @@ pub struct WriteArgs {
 pub struct ChangeArgs {
     /// Path of its file, or a unique end of that path, for example add-login.
     pub change: String,
-    /// Its project, if the path fits changes of several projects.
+    /// Its project, if the path exists in several projects.
     #[arg(long, value_name = "NAME")]
     pub project: Option<String>,
 }
 
 impl ChangeArgs {
     async fn find(&self, caller: &Caller, read: Read) -> Result<FoundChange> {
-        resolve::change(&caller.client, read, self.project.as_deref(), &self.change).await
+        resolve::change_for(caller, read, self.project.as_deref(), &self.change).await
     }
 }
 

@@ -100,7 +100,7 @@ impl Hosted {
     /// Runs a command line without the word `zyflow`. Of the global options, only `--at` and `--yes` apply.
     pub async fn run(&self, words: Vec<String>) -> Result<Rows> {
         let words: Vec<_> = words.into_iter().map(Into::into).collect();
-        let CommandLine { global, command } = options::parse(&words).map_err(|error| usage(&error))?;
+        let CommandLine { global, command } = options::parse(&words, None).map_err(|error| usage(&error))?;
         let mut caller = self.caller();
         caller.read.at = match global.at {
             Some(Moment::Revision(revision)) => Some(revision),
@@ -198,5 +198,5 @@ fn usage(error: &clap::Error) -> Failure {
 }
 
 fn not_hosted() -> Failure {
-    Failure::new(Code::Usage, "a node doesn't run this command for you: run it with `zyflow`")
+    Failure::new(Code::Usage, "this command isn't available over HTTP: run it with `zyflow`")
 }

@@ -57,7 +57,7 @@ pub enum Format {
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct ExpectArgs {
-    /// Only do this if nobody has changed it since this revision; otherwise change nothing, name the current version and exit with 4.
+    /// Only do this if it is unchanged since this revision; otherwise print the current version and exit with 4.
     #[arg(long, visible_alias = "expected", value_name = "REV")]
     pub(crate) expect: Option<u64>,
 }
@@ -71,7 +71,7 @@ impl ExpectArgs {
 /// Parses a command line in which free text may start with a hyphen, like the comment `- fixed the bug`.
 ///
 /// A word that looks like an option is still one, so that a misspelled option is reported instead of stored.
-pub fn parse<P: Parser>(words: &[OsString]) -> Result<P, clap::Error> {
+pub fn parse<P: Parser>(words: &[OsString], version: Option<&'static str>) -> Result<P, clap::Error> {
     fn lenient(command: clap::Command) -> clap::Command {
         let is_free_text = |arg: &clap::Arg| {
             matches!(arg.get_id().as_str(), "text" | "words" | "note") && arg.get_action().takes_values()
@@ -80,12 +80,13 @@ pub fn parse<P: Parser>(words: &[OsString]) -> Result<P, clap::Error> {
             .mut_args(|arg| if is_free_text(&arg) { arg.allow_hyphen_values(true) } else { arg })
             .mut_subcommands(lenient)
     }
-    match P::try_parse_from(words) {
+    let command = || P::command().version(version);
+    P::from_arg_matches(&match command().try_get_matches_from(words) {
         Err(_) if words.iter().filter_map(|word| word.to_str()).any(is_hyphenated_text) => {
-            P::from_arg_matches(&lenient(P::command()).try_get_matches_from(words)?)
+            lenient(command()).try_get_matches_from(words)
         }
         strict => strict,
-    }
+    }?)
 }
 
 fn is_hyphenated_text(word: &str) -> bool {

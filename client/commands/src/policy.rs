@@ -101,7 +101,7 @@ fn strategy(name: &str) -> Result<Strategy> {
     ];
     let wanted = name.trim().replace('-', "_").to_uppercase();
     all.into_iter().find(|strategy| strategy_name(*strategy) == wanted).ok_or_else(|| {
-        usage(format!("unknown strategy `{name}`: there are {}", all.map(strategy_name).map(option).join(", ")))
+        usage(format!("unknown strategy `{name}`: choose from {}", all.map(strategy_name).map(option).join(", ")))
     })
 }
 

@@ -18,7 +18,7 @@ pub enum RetentionCommand {
     Show,
     /// Set how much history is kept at least; older history is deleted automatically. Needs an administrator's certificate.
     Set(SetArgs),
-    /// Delete all history before a revision, a time or a rollback point, now and for good. Needs an administrator's certificate.
+    /// Permanently delete all history before a revision, a time or a rollback point. Needs an administrator.
     Compact {
         /// The revision, time or rollback point that will be the oldest one that can be read.
         #[arg(value_parser = crate::options::moment)]

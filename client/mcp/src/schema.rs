@@ -13,16 +13,16 @@ pub(super) fn tools() -> Vec<Tool> {
     let change = json!({ "type": "string", "description": "its file, or a unique end of the path, as in add-login" });
     let blocked_by = json!({ "type": "array", "items": task, "description": "all dependencies" });
     let text = json!({ "type": "string" });
-    let only = json!({ "type": "string", "description": "only of this one" });
+    let only = json!({ "type": "string", "description": "filter by this value" });
     let flag = |description: &str| json!({ "type": "boolean", "description": description });
     let reads = || ToolAnnotations::new().read_only(true);
     let writes = || ToolAnnotations::new().read_only(false).destructive(false);
     vec![
         tool(
             "task_next",
-            "Claim the best ready task, so that nobody else works on it, and get its context and claim_id.",
+            "Claim the best ready task, and get its context and claim_id.",
             &json!({
-                "project": only, "change": only, "claim": flag("false: only look"),
+                "project": only, "change": only, "claim": flag("false: preview without claiming"),
                 "whole": { "type": "string", "enum": ["section", "file"], "description": "also reserve the rest of it for you" },
                 "branch": { "type": "string", "description": "your git branch, if remote" },
                 "request_id": { "type": "string", "description": "random; a retry with the same one gets the same task" },
@@ -30,21 +30,21 @@ pub(super) fn tools() -> Vec<Tool> {
             &[],
             writes(),
         ),
-        tool("task_get", "All about a task, with details and comments.", &json!({ "task": task }), &["task"], reads()),
+        tool("task_get", "Get a task with its details and comments.", &json!({ "task": task }), &["task"], reads()),
         tool(
             "task_find",
-            "List tasks, one a line: id, status, change#number, title, (assignee).",
+            "List tasks, one per line: id, status, change#number, title, (assignee).",
             &json!({
                 "text": { "type": "string", "description": "in title, note, labels or comments" },
                 "status": status, "assignee": text, "project": only, "change": only, "ready": flag("only ready tasks"),
-                "limit": { "type": "integer", "description": format!("usually {LIMIT_DEFAULT}") },
+                "limit": { "type": "integer", "description": format!("default {LIMIT_DEFAULT}") },
             }),
             &[],
             reads(),
         ),
         tool(
             "task_update",
-            "Change a task, comment on it, or keep or release your claim. Empty arguments are ignored. Safe to repeat.",
+            "Update a task, comment on it, or renew or release your claim. Empty arguments are ignored. Safe to repeat.",
             &json!({
                 "task": task, "status": status, "comment": text, "title": text, "priority": priority, "blocked_by": blocked_by,
                 "claim_id": { "type": "string", "description": "from your claim; refuses the call if you lost it" },
@@ -57,7 +57,7 @@ pub(super) fn tools() -> Vec<Tool> {
         ),
         tool(
             "task_add",
-            "Add a task to a change. If there is an open one with this title, nothing is added.",
+            "Add a task to a task file, unless an open task has this title.",
             &json!({
                 "change": change, "project": only, "title": text, "after": task, "priority": priority, "blocked_by": blocked_by,
             }),

@@ -90,12 +90,12 @@ pub(super) async fn call(server: &Server, caller: Caller, name: &str, arguments:
         "task_add" => add(&caller, parsed(name, arguments)?).await,
         "plan_get" => {
             let Plan { change, project, from_line } = parsed(name, arguments)?;
-            let found = resolve::change(&caller.client, caller.read, project.as_deref(), &change).await?;
+            let found = resolve::change_for(&caller, caller.read, project.as_deref(), &change).await?;
             Ok(format::plan(&change::get(&caller, found).await?.value, from_line.unwrap_or(1)))
         }
         other => {
             let names: Vec<String> = schema::tools().iter().map(|tool| tool.name.to_string()).collect();
-            Err(Failure::new(Code::Usage, format!("there is no tool `{other}`; there are {}", names.join(", "))))
+            Err(Failure::new(Code::Usage, format!("there is no tool `{other}`; choose from {}", names.join(", "))))
         }
     }
 }
@@ -180,7 +180,7 @@ async fn add_if_missing(caller: &Caller, new: NewTask, is_strict: bool) -> Resul
         record::Status::from(task.status).is_open() && (task.title == title || numbered.as_ref() == Some(&title))
     };
     if let Some(task) = similar.value.tasks.iter().find(is_duplicate) {
-        return Ok(format!("nothing added, it is there already: {}", format::line(task)));
+        return Ok(format!("nothing added, it already exists: {}", format::line(task)));
     }
     let commit = task::add(caller, new, is_strict.then_some(similar.revision)).await?;
     Ok(format!("added: {}", format::line(&read_back(caller, commit.revision, commit.value.id).await?)))

@@ -80,7 +80,8 @@ pub(crate) async fn run(server: &Server, caller: &Caller, mut request: Request) 
         (releases, "released"),
     ];
     let done: Vec<_> = steps.into_iter().filter_map(|(applies, step)| applies.then_some(step)).collect();
-    let summary = if done.is_empty() { "nothing changed, it was so already".to_owned() } else { done.join(", ") };
+    let summary =
+        if done.is_empty() { "nothing changed, the values are already set".to_owned() } else { done.join(", ") };
     // A claim id is checked even if there is nothing to change: another worker may have finished the task.
     if done.is_empty() && request.claim_id.is_none() {
         return Ok(format!("{summary}: {}", format::line(&before)));

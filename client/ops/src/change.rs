@@ -155,9 +155,7 @@ pub async fn project_for_new_file(caller: &Caller, name: &str, path: &str) -> Re
     let path = FilePath::parse(path).map_err(|error| Failure::new(Code::Usage, format!("{path}: {error}")))?;
     if !Globs::new(&project.record.files).is_file(&path) {
         let files = project.record.files.join(", ");
-        let message = format!(
-            "{path} would be in no checkout, because project {name} has only these files: {files}. Choose another path"
-        );
+        let message = format!("{path} doesn't match the file patterns of project {name}: {files}. Choose another path");
         return Err(Failure::new(Code::Usage, message));
     }
     Ok(project)

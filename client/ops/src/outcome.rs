@@ -20,7 +20,7 @@ pub fn accepted(outcome: Outcome, what: &str) -> Result<(Revision, Vec<RecordId>
         Outcome::Stale { revision, fields } => {
             let fields: Vec<String> = fields.iter().map(what_changed).collect();
             let message = format!(
-                "{what} has changed in the meantime ({}), seen at revision {revision}: look at it again, then repeat the command",
+                "{what} has changed in the meantime ({}), seen at revision {revision}: check it, then repeat the command",
                 fields.join(", ")
             );
             Err(Failure::new(Code::Stale, message))
@@ -30,8 +30,9 @@ pub fn accepted(outcome: Outcome, what: &str) -> Result<(Revision, Vec<RecordId>
 }
 
 fn rejected(reject: &Reject, what: &str) -> Failure {
+    let reason = reject.message();
     let (code, next) = match reject {
-        Reject::NotFound { .. } => (Code::NotFound, "; the `list` command shows what there is"),
+        Reject::NotFound { .. } => (Code::NotFound, "; see the `list` command"),
         Reject::Exists { .. } => (Code::Exists, "; use that one, or choose another name"),
         Reject::Invalid(why) if why.starts_with(CLAIM_ENDED) => {
             (Code::Claimed, "; stop working on it, or claim it again")
@@ -41,14 +42,14 @@ fn rejected(reject: &Reject, what: &str) -> Failure {
         Reject::WrongKind { .. } | Reject::Invalid(_) => (Code::Invalid, "; correct it and repeat the command"),
         Reject::OverLimit { .. } => {
             // What is too long may be the name itself.
-            let message = format!("{}: {reject}; make it smaller and repeat the command", shortened(what));
+            let message = format!("{}: {reason}; make it smaller and repeat the command", shortened(what));
             return Failure::new(Code::Limit, message);
         }
         Reject::SessionExpired | Reject::RequestTooOld { .. } | Reject::RightsChanged { .. } => {
             (Code::FateUnknown, "; check whether it took effect before you repeat it")
         }
         Reject::Claimed { until, .. } => {
-            let message = format!("{what}: {reject} until {}; choose another task, or wait", Time(*until));
+            let message = format!("{what}: {reason} until {}; choose another task, or wait", Time(*until));
             return Failure::new(Code::Claimed, message);
         }
         Reject::NoRevision { .. } => (Code::Revision, "; choose one of those"),
@@ -57,7 +58,7 @@ fn rejected(reject: &Reject, what: &str) -> Failure {
             "; `zyflow project policy NAME`, with the name of the project, shows which statuses may follow",
         ),
     };
-    Failure::new(code, format!("{what}: {reject}{next}"))
+    Failure::new(code, format!("{what}: {reason}{next}"))
 }
 
 /// A long text without its middle.
@@ -77,7 +78,7 @@ fn what_changed(stale: &StaleField) -> String {
         "existence" => "was created or deleted".to_owned(),
         "place" => "was moved".to_owned(),
         "any" => "was changed".to_owned(),
-        field => format!("got another {field}"),
+        field => format!("changed its {field}"),
     };
     format!("{record} {done} at revision {}", changed_at.revision())
 }
@@ -117,7 +118,7 @@ pub(crate) async fn explain_stale(caller: &Caller, revision: Revision, fields: &
         changes.push(format!("and {more} more"));
     }
     let message = format!(
-        "{what} has changed in the meantime: {}; its current version is {current}. Look at it again, then repeat the command",
+        "{what} has changed in the meantime: {}; its current version is {current}. Check it, then repeat the command",
         changes.join("; ")
     );
     Failure::new(Code::Stale, message)

@@ -175,7 +175,7 @@ pub fn check_files(globs: &[String]) -> Result<Vec<String>> {
     Ok(globs
         .refused()
         .iter()
-        .map(|(glob, reason)| format!("--files {glob} fits no file, because it {reason}"))
+        .map(|(glob, reason)| format!("--files {glob} matches no file, because it {reason}"))
         .collect())
 }
 

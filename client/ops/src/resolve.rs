@@ -41,7 +41,7 @@ impl From<Id> for TaskRef {
 
 impl TaskRef {
     pub(crate) async fn resolve(&self, caller: &Caller) -> Result<RecordId> {
-        task(&caller.client, caller.read, self.project.as_deref(), &self.task).await
+        Locator { read: caller.read, ..Locator::new(caller, self.project.as_deref()) }.id(&self.task).await
     }
 
     /// The task and its file, in the newest state.
@@ -72,7 +72,7 @@ impl Scope {
             None => None,
         };
         let change = match &self.change {
-            Some(name) => Some(change(&caller.client, caller.read, self.project.as_deref(), name).await?.id.0),
+            Some(name) => Some(change_for(caller, caller.read, self.project.as_deref(), name).await?.id.0),
             None => None,
         };
         Ok((project, change))
@@ -128,6 +128,17 @@ pub async fn change(client: &Client, read: Read, project_name: Option<&str>, nam
     pick(candidates, name).or_else(|failure| by_id.ok_or(failure))
 }
 
+/// Like [`change`], but a name that several projects have means the one of the caller's folder.
+pub async fn change_for(caller: &Caller, read: Read, project: Option<&str>, name: &str) -> Result<FoundChange> {
+    match change(&caller.client, read, project, name).await {
+        Err(failure) if failure.code == Code::Ambiguous && project.is_none() => {
+            let Some(local) = crate::git::local_project(caller) else { return Err(failure) };
+            change(&caller.client, read, Some(&local), name).await.map_err(|_| failure)
+        }
+        found => found,
+    }
+}
+
 /// The live change with this id.
 pub async fn change_by_id(client: &Client, read: Read, id: Id) -> Result<FoundChange> {
     let missing = || Failure::new(Code::NotFound, format!("there is no change {id}"));
@@ -138,7 +149,8 @@ pub async fn change_by_id(client: &Client, read: Read, id: Id) -> Result<FoundCh
 
 /// The task with this id, or the one that `CHANGE#NUMBER` names.
 pub async fn task(client: &Client, read: Read, project: Option<&str>, name: &str) -> Result<RecordId> {
-    Locator { client, read, project, file: None }.id(name).await
+    let caller = Caller::new(client.clone(), String::new(), read);
+    Locator { read, ..Locator::new(&caller, project) }.id(name).await
 }
 
 /// A change with its parsed text.
@@ -158,6 +170,14 @@ impl Text {
         match Self::find(client, read, Which::Change(name.to_owned()), project).await? {
             Some(text) => Ok(text),
             None => Self::of(client, read, change(client, read, project, name).await?).await,
+        }
+    }
+
+    /// Like [`Text::read`], with the rule of [`change_for`].
+    pub(crate) async fn read_for(caller: &Caller, read: Read, project: Option<&str>, name: &str) -> Result<Self> {
+        match Self::find(&caller.client, read, Which::Change(name.to_owned()), project).await? {
+            Some(text) => Ok(text),
+            None => Self::of(&caller.client, read, change_for(caller, read, project, name).await?).await,
         }
     }
 
@@ -195,7 +215,7 @@ impl Text {
 
 /// Looks up tasks for one operation, and caches the file that it read last.
 pub(crate) struct Locator<'a> {
-    client: &'a Client,
+    caller: &'a Caller,
     read: Read,
     project: Option<&'a str>,
     file: Option<Arc<Text>>,
@@ -204,7 +224,7 @@ pub(crate) struct Locator<'a> {
 impl<'a> Locator<'a> {
     /// Reads the newest state.
     pub(crate) fn new(caller: &'a Caller, project: Option<&'a str>) -> Self {
-        Self { client: &caller.client, read: caller.now(), project, file: None }
+        Self { caller, read: caller.now(), project, file: None }
     }
 
     pub(crate) async fn id(&mut self, name: &str) -> Result<RecordId> {
@@ -215,7 +235,7 @@ impl<'a> Locator<'a> {
             let message = format!("invalid task `{name}`: write its id as `zyflow task list` shows it, or CHANGE#1.2");
             return Err(Failure::new(Code::Usage, message));
         };
-        let file = Text::read(self.client, self.read, self.project, path).await?;
+        let file = Text::read_for(self.caller, self.read, self.project, path).await?;
         numbered(self.file.insert(Arc::new(file)), number)
     }
 
@@ -239,7 +259,7 @@ impl<'a> Locator<'a> {
         let cached = self.file.take().filter(|file| file.text.tasks().any(|(part, ..)| part.row.id == task));
         let file = match cached {
             Some(file) => file,
-            None => Arc::new(Text::around(self.client, self.read, task).await?),
+            None => Arc::new(Text::around(&self.caller.client, self.read, task).await?),
         };
         Ok(Arc::clone(self.file.insert(file)))
     }
@@ -261,8 +281,10 @@ fn pick(changes: Vec<FoundChange>, text: &str) -> Result<FoundChange> {
         (Some(last), false) => {
             fitting.push(last);
             let all: Vec<_> = fitting.iter().map(|change| format!("{} of {}", change.path, change.project)).collect();
-            let message =
-                format!("`{text}` fits several changes ({}): write more of the path, or add --project", all.join(", "));
+            let message = format!(
+                "`{text}` matches several changes ({}): write more of the path, or add --project",
+                all.join(", ")
+            );
             Err(Failure::new(Code::Ambiguous, message))
         }
     }

@@ -35,7 +35,7 @@ pub async fn set(caller: &Caller, keep: Keep) -> Result<Commit> {
 pub async fn compact(caller: &Caller, to: Moment) -> Result<Commit<Horizon>> {
     let to = caller.client.pin(caller.now(), to).await?;
     let time = get(&caller.at(to)).await?.time;
-    caller.confirm(&format!("Delete all history before revision {to}, on every machine and for good?"))?;
+    caller.confirm(&format!("Permanently delete all history before revision {to}, on every machine?"))?;
     let commit = caller.commit(Body::Compact { to, time }, &format!("the history before {to}")).await?;
     Ok(commit.with(Horizon { horizon: to.0, horizon_time: Some(Time(time)) }))
 }

@@ -266,7 +266,7 @@ async fn read(place: &Place, number: u32) -> Result<Checked, BackupError> {
     if checked.header.number == number {
         return Ok(checked);
     }
-    let source = ObjectError::Damaged("it has the number of another one");
+    let source = ObjectError::Damaged("its number doesn't match its name");
     Err(BackupError::Object { number, place: place.to_string(), source })
 }
 

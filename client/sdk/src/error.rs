@@ -66,8 +66,8 @@ pub enum ClientError {
     },
     /// An earlier try of a request was lost on the way, and the last one was refused: it was applied once or not at all.
     #[error(
-        "the answer to the first try was lost, and a later try was refused with {}, so it isn't known whether the request took effect: check \
-         before you repeat it",
+        "the first response was lost, and a retry was refused with {}, so it isn't known whether the request \
+         took effect: check before you repeat it",
         .refused.code().as_str()
     )]
     RefusedInDoubt {

@@ -10,7 +10,9 @@ use std::net::IpAddr;
 pub fn private_url(text: &str) -> Result<Url, String> {
     match Url::parse(text) {
         Ok(url) if url.scheme() == "https" || (url.scheme() == "http" && is_loopback(&url)) => Ok(url),
-        Ok(url) if url.scheme() == "http" => Err(format!("`{text}`: without https only on this machine")),
+        Ok(url) if url.scheme() == "http" => {
+            Err(format!("`{text}`: use https; plain http is allowed only on this machine"))
+        }
         Ok(_) | Err(_) => Err(format!("`{text}`: write https://HOST or https://HOST:PORT")),
     }
 }

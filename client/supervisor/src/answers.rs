@@ -198,7 +198,7 @@ fn file(file: &FileStatus) -> v1::CheckoutFile {
 
 /// What a person should know of a file that is in agreement.
 fn told(file: &FileStatus) -> String {
-    let linked = "it is a hard link: when somebody else's edit is written here, its other names keep the old text";
+    let linked = "it is a hard link: when a remote edit is written here, its other names keep the old text";
     let linked = file.is_linked.then(|| linked.to_owned());
     file.unread.iter().cloned().chain(linked).collect::<Vec<_>>().join("; ")
 }

@@ -95,18 +95,16 @@ pub enum CheckoutsError {
         project: String,
     },
     /// No such project.
-    #[error(
-        "project `{0}` doesn't exist; `zyflow project list` shows what there is, `zyflow project create` makes one"
-    )]
+    #[error("project `{0}` doesn't exist; see `zyflow project list`, or run `zyflow project create`")]
     NoProject(String),
     /// No such checkout.
-    #[error("{0} is not a checkout here; `zyflow checkout list` shows what there is")]
+    #[error("{0} is not a checkout here; see `zyflow checkout list`")]
     NotBound(PathBuf),
     /// Its disk doesn't answer.
     #[error("the disk or network drive of {0} doesn't answer: try again when it does")]
     Hung(PathBuf),
     /// Too many.
-    #[error("there are {CHECKOUTS_MAX} checkouts here, the most that are possible; remove one first")]
+    #[error("this machine has {CHECKOUTS_MAX} checkouts, which is the limit; remove one first")]
     TooMany,
     /// The list can't be read or written.
     #[error("the list of checkouts {path} can't be used: {source}")]
@@ -333,7 +331,7 @@ impl<H: Home> Checkouts<H> {
     pub async fn delete_retired(&self) {
         let folder = self.list.folder().to_owned();
         if let Ok(Err(error)) = self.runtime.spawn_blocking(move || delete_retired(&folder)).await {
-            tracing::warn!(%error, "what is remembered of removed checkouts can't be deleted");
+            tracing::warn!(%error, "cannot delete the state of removed checkouts");
         }
     }
 
@@ -367,7 +365,7 @@ async fn stop(all: Vec<Running>) {
             Err(_elapsed) => {
                 // It begins no further write then.
                 handle.pause();
-                tracing::warn!(%checkout, "a checkout is still busy with its disk, and stops when that answers");
+                tracing::warn!(%checkout, "a checkout is blocked on its disk, and will stop when it responds");
             }
         }
     }
@@ -399,7 +397,7 @@ fn place_of(path: &Path, bound: &Path) -> String {
     } else if bound.starts_with(path) {
         format!("contains {}, which is already a checkout", bound.display())
     } else {
-        format!("lies in {}, which is already a checkout", bound.display())
+        format!("is inside {}, which is already a checkout", bound.display())
     }
 }
 

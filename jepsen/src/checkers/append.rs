@@ -30,8 +30,8 @@ pub(super) fn check(operations: &[&Operation<'_>]) -> Verdict {
     let found =
         adya::check(&history, Workload::ListAppend, &Opts { models: vec![MODEL.to_owned()], ..Opts::default() });
     match found.valid {
-        Valid::True => holds(NAME, format!("one order explains {count} transactions, and it is that of time")),
-        Valid::Unknown => unknown(NAME, format!("it can't be said: {}", found.anomaly_types.join(", "))),
+        Valid::True => holds(NAME, format!("{count} transactions are strictly serializable")),
+        Valid::Unknown => unknown(NAME, format!("undecided: {}", found.anomaly_types.join(", "))),
         Valid::False => {
             let smallest = found.anomalies.values().flatten().min_by_key(|anomaly| anomaly.ops.len());
             let reason = smallest.map(|anomaly| format!("{}: {}", anomaly.kind, anomaly.explanation));

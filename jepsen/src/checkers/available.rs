@@ -155,22 +155,19 @@ pub(super) fn check(entries: &[Entry]) -> Verdict {
         let shown =
             entries.iter().find(|entry| entry.function == late.fault && entry.time / 1_000_000 == late.healed_ms);
         let reason =
-            format!("nobody was answered for {} s after {} had healed", BACK_WITHIN_NS / 1_000_000_000, late.fault);
+            format!("no write succeeded for {} s after {} had healed", BACK_WITHIN_NS / 1_000_000_000, late.fault);
         return violated(NAME, reason, shown.map(|entry| entry.index));
     }
     if let Some(shown) = silent_between_faults(entries) {
         let seconds = BACK_WITHIN_NS / 1_000_000_000;
-        return violated(NAME, format!("nobody was answered in {seconds} s between faults, taken together"), shown);
+        return violated(NAME, format!("no write succeeded for a total of {seconds} s between faults"), shown);
     }
     let pause = recoveries.iter().map(|recovery| recovery.pause_ms).max().unwrap_or_default();
     let share = answered_percent(entries)
         .map(|percent| format!("; {percent}% as many changes a second while one fault left a majority"))
         .unwrap_or_default();
     let back = slowest.back_ms;
-    holds(
-        NAME,
-        format!("answers came again {back} ms after a fault at the latest; the longest pause was {pause} ms{share}"),
-    )
+    holds(NAME, format!("writes resumed at most {back} ms after a fault; the longest pause was {pause} ms{share}"))
 }
 
 /// The last answer, and the entry by which the times without any fault, each less [`RECOVERY_NS`], add up to more than an answer may take.

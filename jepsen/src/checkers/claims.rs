@@ -50,7 +50,7 @@ pub(super) fn check(operations: &[&Operation<'_>]) -> Verdict {
         }
     }
     if claims == 0 {
-        return unknown(NAME, "nobody got a task".to_owned());
+        return unknown(NAME, "no claim succeeded".to_owned());
     }
-    holds(NAME, format!("{claims} times somebody got a task, and nobody else had it"))
+    holds(NAME, format!("{claims} claims, each with one holder"))
 }

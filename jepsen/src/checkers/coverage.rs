@@ -28,7 +28,7 @@ pub(super) fn check(entries: &[Entry], operations: &[Operation<'_>]) -> Verdict 
     let idle = begun.iter().filter(|fault| !healed.contains_key(*fault)).map(|fault| (*fault).to_owned());
     let missing: Vec<String> = never.chain(idle).collect();
     if done.is_empty() {
-        return unknown(NAME, "nobody did anything".to_owned());
+        return unknown(NAME, "no operation ran".to_owned());
     }
     if !missing.is_empty() {
         return unknown(NAME, format!("these never happened: {}", missing.join(", ")));

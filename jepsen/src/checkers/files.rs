@@ -66,7 +66,11 @@ pub(super) fn check(entries: &[Entry]) -> Verdict {
         return verdict;
     }
     if let Some(restless) = entries.iter().find(|entry| entry.function == "restless") {
-        return violated(NAME, "files are still written, though nobody edits them".to_owned(), [restless.index]);
+        return violated(
+            NAME,
+            "files are still being written after all editing has stopped".to_owned(),
+            [restless.index],
+        );
     }
     let checkouts: BTreeSet<&str> = seen.iter().map(|seen| seen.checkout).collect();
     let again = entries.iter().filter(|entry| entry.function == "back").flat_map(|entry| texts(&entry.value)).count();
@@ -77,7 +81,7 @@ pub(super) fn check(entries: &[Entry]) -> Verdict {
     holds(
         NAME,
         format!(
-            "{} saves of {} tasks: none lost, and {} texts alike; a new task was in the cluster after {late} s at most; {again} came back once, {} stand twice, and git and a power cut took {excused} back",
+            "{} saves of {} tasks: none lost, and {} files identical; a new task reached the cluster within {late} s; {again} came back once, {} were duplicated, and {excused} were undone by git and a power cut",
             saves.len(),
             tasks.written.len(),
             checkouts.len(),
@@ -186,12 +190,12 @@ fn misplaced(token: &str, last: &Last<'_>, seen: &[Seen<'_>]) -> Option<Verdict>
             }
             Some(file) if file != at.file && is_there => {
                 return wrong(
-                    format!("{token} was put into {file}, and stands in {} of {} too", at.file, at.checkout),
+                    format!("{token} was put into {file}, and is also in {} of {}", at.file, at.checkout),
                     at,
                 );
             }
             None if is_there => {
-                return wrong(format!("{token} was taken away, and stands in {} of {}", at.file, at.checkout), at);
+                return wrong(format!("{token} was deleted, but is in {} of {}", at.file, at.checkout), at);
             }
             _ => {}
         }
@@ -204,20 +208,20 @@ fn differ(seen: &[Seen<'_>], tasks: &Tasks<'_>) -> Option<Verdict> {
     let mut first: BTreeMap<&str, &Seen<'_>> = BTreeMap::new();
     for at in seen {
         if let Some(stranger) = at.tokens.iter().find(|token| !tasks.written.contains(**token)) {
-            let reason = format!("{stranger} stands in {} of {}, and nobody wrote it", at.file, at.checkout);
+            let reason = format!("{stranger} is in {} of {}, but was never written", at.file, at.checkout);
             return Some(violated(NAME, reason, [at.entry.index]));
         }
         let is_told = |twice: &&&str| tasks.doubled.contains(**twice) || at.conflicts.contains(**twice);
         if let Some(twice) = at.twice.iter().find(|twice| !is_told(twice)) {
             return Some(violated(
                 NAME,
-                format!("{twice} stands twice in {} of {}", at.file, at.checkout),
+                format!("{twice} appears twice in {} of {}", at.file, at.checkout),
                 [at.entry.index],
             ));
         }
         let one = first.entry(at.file).or_insert(at);
         if one.digest != at.digest {
-            let reason = format!("{} is another text in {} than in {}", at.file, at.checkout, one.checkout);
+            let reason = format!("{} differs between {} and {}", at.file, at.checkout, one.checkout);
             return Some(violated(NAME, reason, [one.entry.index, at.entry.index]));
         }
     }
@@ -244,7 +248,7 @@ fn torn(entries: &[Entry]) -> Option<Verdict> {
             let checkout = entry.value["checkout"].as_str().unwrap_or_default();
             if off.get(checkout).is_none_or(|until| entry.time >= *until) {
                 let file = entry.value["file"].as_str().unwrap_or_default();
-                return Some(violated(NAME, format!("{file} wasn't whole in {checkout}"), [entry.index]));
+                return Some(violated(NAME, format!("{file} was incomplete in {checkout}"), [entry.index]));
             }
         }
     }

@@ -71,7 +71,7 @@ pub(super) fn check(operations: &[&Operation<'_>]) -> Verdict {
     if late > 0 {
         return unknown(NAME, format!("the search took too long for {late} of {} keys", keys.len()));
     }
-    holds(NAME, format!("{} keys behave like single copies", keys.len()))
+    holds(NAME, format!("{} keys are linearizable", keys.len()))
 }
 
 fn keys<'a>(operations: &[&'a Operation<'a>]) -> BTreeMap<u64, Vec<Step<'a>>> {

@@ -46,7 +46,7 @@ pub(super) fn check(operations: &[Operation<'_>]) -> Verdict {
     if moments.is_empty() {
         return unknown(NAME, "no operation was answered with a revision".to_owned());
     }
-    holds(NAME, format!("{} operations have the order of time", moments.len() / 2))
+    holds(NAME, format!("{} operations respect real-time order", moments.len() / 2))
 }
 
 /// A transaction that only reads has the revision that it read.

@@ -17,16 +17,16 @@ pub(super) fn check(operations: &[&Operation<'_>]) -> Verdict {
     }
     for (person, operations) in &people {
         if let Some(shown) = misuse(operations) {
-            return violated(NAME, format!("{person} used a right that was gone"), shown);
+            return violated(NAME, format!("{person} used a revoked permission"), shown);
         }
     }
     let tries = || operations.iter().filter(|operation| operation.invoked.function == "try");
     let used = tries().filter(|operation| operation.is_ok()).count();
     let refused = tries().filter(|operation| error(operation) == Some("forbidden")).count();
     if used == 0 || refused == 0 {
-        return unknown(NAME, format!("a right was used {used} times, and refused {refused} times"));
+        return unknown(NAME, format!("a permission was used {used} times, and refused {refused} times"));
     }
-    holds(NAME, format!("a right was used {used} times while it was there, and refused {refused} times"))
+    holds(NAME, format!("a permission was used {used} times while granted, and refused {refused} times"))
 }
 
 /// The entries that show the first use of a right that one person didn't have.

@@ -58,7 +58,7 @@ pub(super) fn check(operations: &[&Operation<'_>]) -> Verdict {
             }
         }
         if let Some(stranger) = distinct.iter().find(|number| !added.contains_key(number)) {
-            return wrong(format!("{stranger} was read, and nobody has added it"), &[]);
+            return wrong(format!("{stranger} was read, but never added"), &[]);
         }
     }
     let count = added.values().filter(|add| add.is_ok()).count();
@@ -70,5 +70,5 @@ pub(super) fn check(operations: &[&Operation<'_>]) -> Verdict {
     if unread > 0 {
         return unknown(NAME, format!("no read was answered after the last {unread} numbers were added"));
     }
-    holds(NAME, format!("{count} numbers stand in each of {} reads that came after them", reads.len()))
+    holds(NAME, format!("{count} numbers appear in each of {} later reads", reads.len()))
 }

@@ -377,7 +377,7 @@ fn a_history_that_is_cut_or_none_is_told_from_one_that_is_whole() {
     std::fs::write(&path, format!("{}\n{}", lines[0], &lines[1][..20])).unwrap();
     assert_eq!(read(&path).unwrap().len(), 1);
     for (text, said) in
-        [("", "no entries"), ("hello\n", "no entry of a history"), (&(lines[1].clone() + "\n"), "isn't whole")]
+        [("", "no entries"), ("hello\n", "not a history entry"), (&(lines[1].clone() + "\n"), "is incomplete")]
     {
         std::fs::write(&path, text).unwrap();
         let error = format!("{:#}", read(&path).unwrap_err());

@@ -48,7 +48,7 @@ pub(super) fn check(entries: &[Entry], writes: &[&Operation<'_>]) -> Verdict {
                 let place = (revision, ordinal);
                 if watcher.last.is_some_and(|last| last >= place) {
                     let earlier = watcher.told.get(&place).or(watcher.told.last_key_value().map(|(_, told)| told));
-                    let reason = format!("revision {revision} was told after later ones, or twice");
+                    let reason = format!("revision {revision} was delivered out of order, or twice");
                     return violated(
                         NAME,
                         reason,
@@ -66,9 +66,9 @@ pub(super) fn check(entries: &[Entry], writes: &[&Operation<'_>]) -> Verdict {
         return verdict;
     }
     if watchers.len() < 2 || events == 0 {
-        return unknown(NAME, format!("{} watchers were told {events} events", watchers.len()));
+        return unknown(NAME, format!("{} watchers received {events} events", watchers.len()));
     }
-    holds(NAME, format!("{} watchers were told {events} events: each once, and in order", watchers.len()))
+    holds(NAME, format!("{} watchers received {events} events: each once, and in order", watchers.len()))
 }
 
 /// Every watcher was told what was written, once, and all got to the last write. A write in doubt has happened if anybody was told of it.
@@ -86,13 +86,13 @@ fn compare(watchers: &BTreeMap<u64, Watcher<'_>>, writes: &[&Operation<'_>]) -> 
             let is_written = write.is_some_and(|write| write.is_ok() || write.is_in_doubt());
             if !is_written || *revisions.entry(*said).or_insert(*revision) != *revision {
                 let reason = format!(
-                    "watcher {number} was told of {value} on task {task} at revision {revision}, where nobody wrote it"
+                    "watcher {number} received {value} on task {task} at revision {revision}, which was never written"
                 );
                 let shown = write.into_iter().flat_map(|write| write.entries());
                 return Some(violated(NAME, reason, shown.chain([entry.index])));
             }
             if !heard.insert((*number, *said)) {
-                let reason = format!("watcher {number} was told twice of {value} on task {task}");
+                let reason = format!("watcher {number} received {value} on task {task} twice");
                 return Some(violated(NAME, reason, [entry.index]));
             }
         }
@@ -101,7 +101,7 @@ fn compare(watchers: &BTreeMap<u64, Watcher<'_>>, writes: &[&Operation<'_>]) -> 
         let is_owed = |revision: u64| watcher.begun.is_some_and(|begun| (begun..=last).contains(&revision));
         let missed = revisions.iter().find(|(said, at)| is_owed(**at) && !heard.contains(&(*number, **said)));
         if let Some((said, revision)) = missed {
-            let reason = format!("watcher {number} was never told of revision {revision}");
+            let reason = format!("watcher {number} never received revision {revision}");
             return Some(violated(NAME, reason, written[said].entries()));
         }
     }

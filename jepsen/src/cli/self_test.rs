@@ -88,7 +88,11 @@ pub(super) async fn run(
     let holds = if found == all { Holds::Yes } else { Holds::No };
     runs.push(Run { holds, name: format!("{found} of {all}"), folder: None, cells: Vec::new() });
     let columns = &["found", "bug", "run", "check", "what it saw"];
-    show_runs(&Runs { title: "Planted bugs, and what found them", columns, lines: runs }, dir, "self-test.html")?;
+    show_runs(
+        &Runs { title: "Injected bugs, and the checks that found them", columns, lines: runs },
+        dir,
+        "self-test.html",
+    )?;
     Ok(code(holds))
 }
 

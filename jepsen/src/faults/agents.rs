@@ -18,7 +18,7 @@ pub(super) async fn perform(stage: &mut Stage<'_>, fault: AgentFault) -> anyhow:
         }
         AgentFault::Partition => {
             if stage.world.switch().is_none() {
-                return Ok(Done::Skipped("packets can't be touched on this machine".to_owned()));
+                return Ok(Done::Skipped("network faults aren't available on this machine".to_owned()));
             }
             let before = agent.unplug().await?;
             stage.begun();

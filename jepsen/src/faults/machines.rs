@@ -34,7 +34,7 @@ pub(super) async fn pause(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
     for (machine, pid) in paused {
         stood += usize::from(machine.resume(pid).await?);
     }
-    Ok(happened(stood, "processes stood still"))
+    Ok(happened(stood, "processes were suspended"))
 }
 
 pub(super) async fn power_cut(stage: &mut Stage<'_>, is_torn: bool) -> anyhow::Result<Done> {
@@ -50,7 +50,7 @@ pub(super) async fn power_cut(stage: &mut Stage<'_>, is_torn: bool) -> anyhow::R
         machine.let_up().await?;
     }
     let saved: u64 = cuts.iter().map(|cut| cut.pages_saved).sum();
-    Ok(Done::Healed(format!("{} machines lost what was not synced, but for {saved} pages", cuts.len())))
+    Ok(Done::Healed(format!("{} machines lost unsynced data, except for {saved} pages", cuts.len())))
 }
 
 pub(super) async fn clock(stage: &mut Stage<'_>, offset_ms: i64) -> anyhow::Result<Done> {

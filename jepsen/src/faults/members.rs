@@ -89,7 +89,7 @@ fn another_changes() -> Done {
 pub(super) async fn upgrade(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
     let config = stage.world.config();
     let Some(released) = &config.released else {
-        return Ok(Done::Skipped("the nodes run today's program from the beginning: see --released".to_owned()));
+        return Ok(Done::Skipped("the nodes already run this release: see --released".to_owned()));
     };
     for machine in stage.machines() {
         exchange(machine, &config.zyflowd).await?;
@@ -99,7 +99,7 @@ pub(super) async fn upgrade(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
     for machine in stage.machines() {
         exchange(machine, released).await?;
     }
-    Ok(Done::Healed(format!("{} nodes ran today's program", stage.hit.len())))
+    Ok(Done::Healed(format!("{} nodes ran this release", stage.hit.len())))
 }
 
 async fn exchange(machine: &Machine, program: &std::path::Path) -> anyhow::Result<()> {

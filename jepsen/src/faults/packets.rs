@@ -51,7 +51,7 @@ pub(super) async fn distances(stage: &mut Stage<'_>, from_ms: u64, to_ms: u64) -
 
 async fn apply(stage: &Stage<'_>, troubles: Troubles, flaps: bool) -> anyhow::Result<Done> {
     let Some(switch) = stage.world.switch() else {
-        return Ok(Done::Skipped("packets can't be touched on this machine".to_owned()));
+        return Ok(Done::Skipped("network faults aren't available on this machine".to_owned()));
     };
     let before = switch.counted(troubles.keys());
     let mut fault = switch.begin(troubles.clone());
@@ -68,7 +68,7 @@ async fn apply(stage: &Stage<'_>, troubles: Troubles, flaps: bool) -> anyhow::Re
     switch.end(fault);
     let counted = switch.counted(troubles.keys()).since(before);
     Ok(if counted.dropped + counted.delayed == 0 {
-        Done::Skipped("no packet met it".to_owned())
+        Done::Skipped("no packet was affected".to_owned())
     } else {
         Done::Healed(format!("{} packets lost, {} late", counted.dropped, counted.delayed))
     })

@@ -61,7 +61,8 @@ pub(super) fn draw(page: &mut String, entries: &[Entry], recoveries: &[Recovery]
     plot(page, "Operations per second", &ticks, &[("done", &done), ("doubt", &doubt)], recoveries, &x);
     let usual = line(&|part| quantile(&mut part.took_ms, 0.5).map(latency_y), &mut parts);
     let slow = line(&|part| quantile(&mut part.took_ms, 0.99).map(latency_y), &mut parts);
-    *page += "<p class=\"note\">How long they took: <span class=\"key-usual\">half of them at most</span>, <span class=\"key-slow\">99 of 100 at most</span>.</p>";
+    *page +=
+        "<p class=\"note\">Latency: <span class=\"key-usual\">p50</span>, <span class=\"key-slow\">p99</span>.</p>";
     let ticks = [(1.0, "1 ms"), (10.0, "10 ms"), (100.0, "100 ms"), (1_000.0, "1 s"), (10_000.0, "10 s")];
     let ticks = ticks.map(|(ms, label)| (latency_y(ms), label.to_owned()));
     plot(page, "Latency", &ticks, &[("usual", &usual), ("slow", &slow)], recoveries, &x);

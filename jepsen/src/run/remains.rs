@@ -30,7 +30,7 @@ pub(super) async fn digests(place: &Place) -> Option<Verdict> {
 /// Whether the backup that was made under load can be replayed. `None` = there is none.
 pub(super) async fn backup(place: &Place) -> Option<Verdict> {
     let (holds, reason) = match place.verify_backup().await {
-        Ok(true) => (Holds::Yes, "the backup is whole, and replays to the state that it names".to_owned()),
+        Ok(true) => (Holds::Yes, "the backup is complete, and replays to its digest".to_owned()),
         Ok(false) => return None,
         Err(error) => (Holds::No, format!("{error:#}")),
     };
@@ -61,7 +61,7 @@ pub(super) fn check(remains: &Remains, logs: &Path, has_tokens: bool) -> anyhow:
         counterexample: Vec::new(),
     };
     let fine = format!("none of {} nodes and agents panicked, or ended without a cause", remains.machines.len());
-    let sealed = format!("no task stands in clear in {} MiB of data, logs and backups", bytes >> 20);
+    let sealed = format!("no plaintext task in {} MiB of data, logs and backups", bytes >> 20);
     let sealed = has_tokens.then(|| verdict("sealed", &in_clear, sealed));
     Ok([verdict("panics", &panicked, fine)].into_iter().chain(sealed).collect())
 }
@@ -76,7 +76,7 @@ fn look_below(folder: &Path, in_clear: &mut Vec<String>, bytes: &mut u64) -> any
             let file = std::fs::File::open(entry.path())?;
             *bytes += file.metadata()?.len();
             if has_token(file)? {
-                in_clear.push(format!("{} has a task in clear", entry.path().display()));
+                in_clear.push(format!("{} contains a plaintext task", entry.path().display()));
             }
         }
     }

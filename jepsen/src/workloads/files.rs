@@ -130,7 +130,7 @@ async fn wait_for_branches(places: &[Arc<Place>], plans: &[String], seen: &Path)
         let (text, signature) = text::sign(&std::fs::read_to_string(&path)?, EDITORS + number, 0);
         std::fs::write(&path, text)?;
         while !std::fs::read_to_string(seen).is_ok_and(|text| text.contains(&signature)) {
-            ensure!(since.elapsed() < MADE_WITHIN, "an edit in {} hasn't come out", place.root.display());
+            ensure!(since.elapsed() < MADE_WITHIN, "an edit in {} hasn't propagated", place.root.display());
             tokio::time::sleep(LOOK_INTERVAL).await;
         }
     }

@@ -155,5 +155,5 @@ async fn wait_for_state(pid: Pid, is_wanted: impl Fn(char) -> bool) -> anyhow::R
             sleep(POLL_INTERVAL).await;
         }
     };
-    timeout(SIGNALLED_WITHIN, look).await.context("a process doesn't do what a signal says")?
+    timeout(SIGNALLED_WITHIN, look).await.context("a process ignored a signal")?
 }

@@ -60,7 +60,7 @@ where
         let clone = self.inner.clone();
         let mut inner = std::mem::replace(&mut self.inner, clone);
         let Some(call) = CALLS.iter().find(|call| call.path == request.uri().path()) else {
-            let unknown = tonic::Status::unimplemented("this release knows no such call");
+            let unknown = tonic::Status::unimplemented("this release doesn't support the call: upgrade the node");
             return Box::pin(std::future::ready(Ok(unknown.into_http())));
         };
         let caller = request.extensions().get::<Caller>();

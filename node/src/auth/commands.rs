@@ -86,7 +86,7 @@ impl Rights {
         let deadline = Instant::now() + CHANGE_MAX;
         match self.propose(asker, &Command { request: None, author, body, extension: None }, deadline).await? {
             Outcome::Accepted { revision, .. } => Ok(revision),
-            Outcome::Rejected(reject) => Err(ApiError::new(ErrorCode::Invalid, reject.to_string())),
+            Outcome::Rejected(reject) => Err(ApiError::new(ErrorCode::Invalid, reject.message())),
             other @ (Outcome::Stale { .. } | Outcome::Duplicate(_)) => {
                 Err(ApiError::new(ErrorCode::Precondition, format!("the rights were not changed: {other:?}")))
             }
@@ -230,7 +230,7 @@ impl Rights {
         let after = allowed::of_certificate(&principals, looked.asker.certificate, &looked.asker.name);
         if after.map_err(|error| tables_error(&error))?.cluster != Some(Role::Admin) {
             return Err(denied(format!(
-                "{} would be no administrator any more, and there may be no other: let another administrator do it",
+                "{} would no longer be an administrator, and may be the last one: ask another administrator to do it",
                 looked.asker.name
             )));
         }

@@ -46,7 +46,7 @@ impl Rights {
     /// Replaces a link by a session.
     pub(crate) async fn redeem(&self, link: &AccessToken, is_near: bool) -> Result<AccessToken, ApiError> {
         if link.kind != TokenKind::Link {
-            return Err(denied("this is no link to the console: `zyflow console` makes one".to_owned()));
+            return Err(denied("invalid console link: get one with `zyflow console`".to_owned()));
         }
         let asker = Asker::with(link, is_near);
         let (looked, ()) = self.look_for(&asker, |_| Ok(())).await?;
@@ -119,7 +119,7 @@ impl Rights {
 pub(super) fn ended(asker: &Asker) -> Option<ApiError> {
     let message = match asker.token?.kind {
         TokenKind::Program => return None,
-        TokenKind::Link => "this link was used already or is too old: `zyflow console` makes a new one",
+        TokenKind::Link => "this link was used already or has expired: get a new one with `zyflow console`",
         TokenKind::Session | TokenKind::OpenId => "your session has ended: sign in again",
     };
     Some(denied(message.to_owned()))

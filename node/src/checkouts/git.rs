@@ -58,7 +58,7 @@ pub(crate) async fn run(
                 break;
             }
             Outcome::Rejected(reject) if !matches!(reject, Reject::Exists { .. }) => {
-                return Err(ApiError::new(ErrorCode::Invalid, reject.to_string()));
+                return Err(ApiError::new(ErrorCode::Invalid, reject.message()));
             }
             Outcome::Rejected(_) | Outcome::Stale { .. } | Outcome::Duplicate(_) => {
                 barrier(Consistency::Linearizable).await?

@@ -75,7 +75,7 @@ impl Console {
         if oidc.claim == "email" && oidc.domain.is_none() {
             return Err((
                 "console.oidc.domain",
-                "name the domain of your people's addresses, such as example.com".to_owned(),
+                "name the domain of your users' email addresses, such as example.com".to_owned(),
             ));
         }
         Ok(())

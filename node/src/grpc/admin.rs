@@ -180,7 +180,7 @@ impl AdminService {
             v1::JoinRole::Learner => zyflow_crypto::Role::Learner,
             v1::JoinRole::Voter => zyflow_crypto::Role::Voter,
             v1::JoinRole::Unspecified => {
-                return Err(ApiError::new(ErrorCode::Invalid, "a token is for a learner or a voter: say which"));
+                return Err(ApiError::new(ErrorCode::Invalid, "a token needs a role: learner or voter"));
             }
         };
         let joining = self.joining()?;

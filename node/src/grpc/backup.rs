@@ -200,8 +200,8 @@ impl Sink {
     fn answer(&self, answer: Answer) -> io::Result<()> {
         match self.runtime.block_on(timeout(TAKEN_WITHIN, self.tx.send(answer))) {
             Ok(Ok(())) => Ok(()),
-            Ok(Err(_gone)) => Err(io::Error::new(io::ErrorKind::BrokenPipe, "whoever asked is gone")),
-            Err(_elapsed) => Err(io::Error::new(io::ErrorKind::TimedOut, "nothing was taken for too long")),
+            Ok(Err(_gone)) => Err(io::Error::new(io::ErrorKind::BrokenPipe, "the caller disconnected")),
+            Err(_elapsed) => Err(io::Error::new(io::ErrorKind::TimedOut, "the caller stopped reading")),
         }
     }
 }
@@ -233,7 +233,7 @@ fn backup_error(error: &BackupError) -> ApiError {
         format!("the history after revision {revision}, where the backup ends, was deleted up to {horizon}: {full}")
     } else if let TablesError::Undone { revision, at, .. } = error {
         format!(
-            "the backup ends at revision {revision}, which was undone when the cluster was restored and went on at {at}: {full}"
+            "the backup ends at revision {revision}, which was undone when the cluster was restored and resumed at {at}: {full}"
         )
     } else if let TablesError::Future { revision, applied } = error {
         format!(

@@ -125,7 +125,7 @@ impl JoinService {
                 redeemed => redeemed.map_err(|error| told(&error))?,
             };
             let unreadable = |what: &str, error: &dyn std::error::Error| {
-                warn!(error = %error_chain(error), what, "a node that joins gets no answer");
+                warn!(error = %error_chain(error), what, "cannot respond to a joining node");
                 ApiError::new(ErrorCode::Precondition, format!("this node can't read its {what}: see its log"))
             };
             let authorities = std::fs::read_to_string(ca).map_err(|error| unreadable("CA certificates", &error))?;
@@ -182,7 +182,7 @@ fn told(error: &JoiningError) -> ApiError {
         | JoiningError::NobodyWaits(_)
         | JoiningError::Authority(AuthorityError::Request(_)) => joining_error(error),
         JoiningError::Authority(_) | JoiningError::Random(_) | JoiningError::File { .. } => {
-            warn!(error = %error_chain(error), "a node that joins gets no answer");
+            warn!(error = %error_chain(error), "cannot respond to a joining node");
             ApiError::new(ErrorCode::Precondition, "this node can't take the token now: see its log")
         }
     }

@@ -22,7 +22,7 @@ const LIKENESS_MIN: f64 = 0.8;
 pub(crate) fn view_at(tables: &Tables, at: Option<u64>, moment: Option<v1::Moment>) -> Result<TablesView, ApiError> {
     let at = match (at, moment) {
         (Some(_), Some(_)) => {
-            return Err(ApiError::new(ErrorCode::Invalid, "`at` and `moment` both say when: give one of them"));
+            return Err(ApiError::new(ErrorCode::Invalid, "`at` and `moment` exclude each other: give one of them"));
         }
         (at, None) => at.map(Revision),
         (None, Some(moment)) => Some(revision_of(tables, moment)?),
@@ -48,7 +48,7 @@ fn at_time(tables: &Tables, time: ClusterTime) -> Result<Revision, ApiError> {
     let now = ClusterTime(wall_clock_ms()).max(newest.unwrap_or_default());
     if time > now {
         let message = format!(
-            "{} lies in the future: the cluster's clock is at {}, the newest revision is {applied}; ask for an earlier time",
+            "{} is in the future: the cluster's clock is at {}, the newest revision is {applied}; ask for an earlier time",
             shown(time),
             shown(now)
         );

@@ -232,7 +232,10 @@ impl Reader<'_> {
             Q::Retention(_) => A::Retention(self.view.retention().map_err(|error| tables_error(&error))?.into()),
             Q::Queue(_) => unreachable!("invariant: `respond` answers it"),
             Q::Digest(_) => {
-                return Err(ApiError::new(ErrorCode::Invalid, "a digest is of the newest state, without --at"));
+                return Err(ApiError::new(
+                    ErrorCode::Invalid,
+                    "digests are available only for the newest state: leave out --at",
+                ));
             }
         })
     }
@@ -442,7 +445,12 @@ struct Names {
 }
 
 fn not_found(what: &str, which: &str) -> ApiError {
-    ApiError::new(ErrorCode::NotFound, format!("{what} `{which}` doesn't exist at this revision; list what there is"))
+    // A task's number, such as 1.2, looks like an id.
+    let hint = if what == "task" { format!("did you mean CHANGE#{which}? See") } else { "see".to_owned() };
+    ApiError::new(
+        ErrorCode::NotFound,
+        format!("{what} `{which}` doesn't exist at this revision; {hint} the `list` command"),
+    )
 }
 
 fn project((id, stored): &Found) -> Option<v1::Project> {

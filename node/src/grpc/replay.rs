@@ -127,7 +127,7 @@ impl Replay for ReplayService {
 
     async fn replays(&self, _: Request<v1::ReplaysRequest>) -> Result<Response<v1::ReplaysResponse>, Status> {
         let store = self.store.clone();
-        let panicked = |_| ApiError::new(ErrorCode::NodeFailed, "reading what came of replays panicked");
+        let panicked = |_| ApiError::new(ErrorCode::NodeFailed, "reading the replay results panicked");
         let all = tokio::task::spawn_blocking(move || store.all()).await.map_err(panicked)?;
         let all = all.map_err(|error| ApiError::new(ErrorCode::NodeFailed, error.to_string()))?;
         Ok(Response::new(v1::ReplaysResponse { results: all.into_iter().map(shown).collect() }))
@@ -149,7 +149,7 @@ fn replayed(tables: &Tables, plan: &Plan, tx: &mpsc::Sender<Answer>) -> Result<V
     };
     let verdict = replay::run(tables, plan, &mut progress).map_err(|error| tables_error(&error))?;
     if is_left {
-        return Err(ApiError::new(ErrorCode::Stopping, "nobody waits for the replay any more"));
+        return Err(ApiError::new(ErrorCode::Stopping, "the replay was cancelled"));
     }
     let took_ms = time::millis(begun.elapsed());
     Ok(Verdict { took_ms, at_ms: wall_clock_ms(), ..verdict })

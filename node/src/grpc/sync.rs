@@ -80,7 +80,7 @@ impl SyncService {
         let caller = asker(&request)?;
         let mut asked = request.into_inner();
         let first = timeout(BARRIER_TIMEOUT, asked.message()).await;
-        let first = first.map_err(|_elapsed| invalid("nothing was asked for"))??.and_then(|first| first.item);
+        let first = first.map_err(|_elapsed| invalid("the request is empty"))??.and_then(|first| first.item);
         let Some(Asked::Begin(begin)) = first else { return Err(invalid("the first message must be `begin`").into()) };
         let full = || ApiError::new(ErrorCode::Overloaded, "too many workstations follow this node: use another one");
         let place = Arc::clone(&self.places).try_acquire_owned().map_err(|_| full())?;
@@ -106,7 +106,7 @@ impl SyncService {
             let Some((id, _)) = seen else {
                 // The same where there is none: of what somebody may not see nothing exists.
                 let message = format!(
-                    "{} can't read a project `{name}`: `zyflow project list` shows those that are there for them",
+                    "{} can't read a project `{name}`: `zyflow project list` shows the accessible ones",
                     looked.asker.name
                 );
                 return Err(ApiError::new(ErrorCode::NotFound, message));
@@ -177,7 +177,7 @@ impl Follower {
     async fn send_state(&mut self, tables: &Tables) -> Result<(), End> {
         let view = tables.view(None)?;
         if view.get(self.project)?.is_none_or(|project| project.record.is_none()) {
-            let message = "the project doesn't exist any more: `zyflow project list` shows what there is";
+            let message = "the project doesn't exist any more: see `zyflow project list`";
             return Err(End::Told(ApiError::new(ErrorCode::NotFound, message).into()));
         }
         let is_git = Settings::read(&view, self.project)?.git_workflow;
@@ -280,7 +280,7 @@ impl Follower {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_gone)) => Err(End::Gone),
             Err(_elapsed) => {
-                let message = format!("nothing was taken for {} s: call again", TAKEN_WITHIN.as_secs());
+                let message = format!("the caller read nothing for {} s: call again", TAKEN_WITHIN.as_secs());
                 Err(End::Told(ApiError::new(ErrorCode::Deadline, message).into()))
             }
         }

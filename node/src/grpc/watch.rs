@@ -113,7 +113,7 @@ impl WatchService {
             (None, Some(after), None) => self.seen(self.after(after)?)?,
             (None, None, Some(_)) => return Ok(end),
             (Some(_), Some(_), _) | (Some(_), _, Some(_)) | (_, Some(_), Some(_)) => {
-                let message = "`from`, `after` and `newest` all say where to begin: give one of them";
+                let message = "`from`, `after` and `newest` exclude each other: give one of them";
                 return Err(ApiError::new(ErrorCode::Invalid, message));
             }
         };
@@ -148,9 +148,7 @@ impl WatchService {
         }
         // Of the horizon's own revision only the newest versions are kept, so its time is too early for events.
         let (time, first) = (shown(time), Revision(horizon.0 + 1));
-        let message = format!(
-            "not all that happened after {time} is kept: the oldest events are those of revision {first}; begin with that one"
-        );
+        let message = format!("part of the history after {time} was compacted: start at revision {first}, the oldest");
         Err(ApiError::new(ErrorCode::Revision, message))
     }
 

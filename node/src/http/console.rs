@@ -153,9 +153,7 @@ impl Links {
         let (token, until) = rights.make_link(asker).await?;
         let by_name = rights.look(&Asker::known(name, Certificate::Client)).ok().map(|looked| looked.allowed.cluster);
         if by_name != Some(rights.look(asker)?.allowed.cluster) {
-            notes.push(format!(
-                "A browser has the roles of your name, not those of your certificate. To administer there too, run `zyflow auth grant {name} admin`."
-            ));
+            notes.push(format!("To be an administrator in the console too, run `zyflow auth grant {name} admin`."));
         }
         notes.extend(zyflow_web::left_out().map(str::to_owned));
         // Browsers send no fragment, so the secret stands in no log of a proxy, and a chat's preview doesn't use it up.

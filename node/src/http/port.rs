@@ -73,7 +73,7 @@ impl Tls {
             self.loaded = Instant::now();
             match Self::load(&self.cert, &self.key) {
                 Ok(new) => *self = new,
-                Err(error) => warn!(%error, "the console keeps the certificate that it has"),
+                Err(error) => warn!(%error, "the console keeps its current certificate"),
             }
         }
         self.acceptor.clone()

@@ -205,7 +205,12 @@ impl Auditor {
             }
             Verdict::Disputed(nodes) => {
                 found.alarm.store(1, Ordering::Relaxed);
-                error!(?subject, revision, ?nodes, "digests differ at one revision, and no majority says who is wrong");
+                error!(
+                    ?subject,
+                    revision,
+                    ?nodes,
+                    "digests differ at one revision, and there is no majority for either"
+                );
                 false
             }
             Verdict::Outvoted(nodes) => {
@@ -228,10 +233,10 @@ async fn told(stopped: &mut watch::Receiver<bool>) {
 fn outvoted(subject: Subject, revision: u64, nodes: &BTreeSet<u64>) -> String {
     let what = match subject {
         Subject::Kept => "its digest",
-        Subject::Stored => "the digest of what its SQLite holds",
+        Subject::Stored => "the digest of its SQLite database",
     };
     format!(
-        "{what} at revision {revision} differs from that of nodes {nodes:?}, a majority; keep a copy of its tables folder and start it \
-         again: it builds them anew"
+        "{what} at revision {revision} differs from that of nodes {nodes:?}, a majority; keep a copy of its \
+         tables folder, and restart it to rebuild them"
     )
 }

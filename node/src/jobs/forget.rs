@@ -74,7 +74,7 @@ pub async fn keep(
             Ok(true) => {}
             Ok(false) => continue,
             Err(reason) => {
-                warn!(reason, "what was forgotten is still in older snapshots");
+                warn!(reason, "redacted text is still in older snapshots");
                 continue;
             }
         }
@@ -88,7 +88,7 @@ pub async fn keep(
         consensus.say_what_is_waited_for(waits_for.collect::<Vec<_>>().join("; "));
         if !left.is_empty() {
             if told != left {
-                warn!(checkouts = ?left, "checkouts still have a text that was forgotten");
+                warn!(checkouts = ?left, "checkouts still contain redacted text");
                 told = left;
             }
             continue;
@@ -96,11 +96,11 @@ pub async fn keep(
         let writer = tables.clone();
         match files.spawn_blocking(move || writer.let_go_of_forgotten(by)).await {
             Ok(Ok(())) => {
-                info!(revision = by.0, "what was forgotten by this revision is nowhere on this node");
+                info!(revision = by.0, "the text redacted by this revision is gone from this node");
                 done = by;
             }
-            Ok(Err(error)) => warn!(error = %error_chain(&error), "what was forgotten can't be deleted"),
-            Err(error) => warn!(%error, "what was forgotten can't be deleted"),
+            Ok(Err(error)) => warn!(error = %error_chain(&error), "cannot delete redacted text"),
+            Err(error) => warn!(%error, "cannot delete redacted text"),
         }
     }
 }
@@ -129,8 +129,8 @@ pub(crate) async fn forget(
 ) -> Result<Forgot, ApiError> {
     let (consensus, tables) = (rights.consensus(), rights.tables());
     if tables.level() < SINCE {
-        let message = "the cluster can still go back to an older release, which can't forget: `zyflow cluster upgrade` says until when, and \
-                       `--now` ends it";
+        let message =
+            "`forget` needs a higher cluster level: see `zyflow cluster upgrade`, and add `--now` to skip the wait";
         return Err(ApiError::new(ErrorCode::Upgrade, message));
     }
     let mut forgot = Forgot::default();
@@ -139,7 +139,7 @@ pub(crate) async fn forget(
         let body = Body::Forget(Forget { texts: texts.clone(), records, before });
         match rights.propose(asker, &Command { request: None, author, body, extension: None }, deadline).await? {
             Outcome::Accepted { revision, .. } => Ok(revision),
-            Outcome::Rejected(reject) => Err(ApiError::new(ErrorCode::Invalid, reject.to_string())),
+            Outcome::Rejected(reject) => Err(ApiError::new(ErrorCode::Invalid, reject.message())),
             other @ (Outcome::Stale { .. } | Outcome::Duplicate(_)) => {
                 Err(ApiError::new(ErrorCode::NodeFailed, format!("unexpected answer: {other:?}")))
             }
@@ -168,7 +168,7 @@ pub(crate) async fn forget(
         let barrier = consensus.read_barrier(Consistency::AtLeast(reached), deadline).await;
         barrier.map_err(|error| read_error(&error))?;
     }
-    let message = "somebody writes the text again and again: find out who, for instance with `zyflow log`, then repeat the command";
+    let message = "the text keeps being written again: find its author with `zyflow log`, then repeat the command";
     Err(ApiError::new(ErrorCode::Precondition, message))
 }
 

@@ -181,7 +181,7 @@ impl Upgrader {
         let layout = Arc::clone(&self.layout);
         match self.files.spawn_blocking(move || layout.promise(wanted)).await {
             Ok(Ok(())) => {
-                info!(level = wanted.0, "from now on only programs that know this level start from the data folder");
+                info!(level = wanted.0, "the data folder now requires a program that supports this level");
                 self.promised = wanted;
                 self.say();
             }

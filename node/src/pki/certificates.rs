@@ -298,7 +298,7 @@ impl Certificates {
                 next_try = Instant::now() + (validity.life() / 90).min(RETRY_MAX);
                 if let Err(error) = self.source.renew(self.joining.as_deref()).await {
                     let days_left = validity.left(SystemTime::now()).as_secs() / (24 * 60 * 60);
-                    warn!(days_left, error = %error_chain(&error), "the certificate of this node ends soon and wasn't renewed");
+                    warn!(days_left, error = %error_chain(&error), "the certificate of this node expires soon and wasn't renewed");
                 }
             }
             let found = self.source.fingerprint();
@@ -325,7 +325,7 @@ impl Certificates {
                 self.validity.send_replace(validity);
                 info!(days, "the certificates were read again");
             }
-            Err(error) => warn!(%error, "the certificates have changed and aren't taken"),
+            Err(error) => warn!(%error, "the changed certificates were rejected"),
         }
     }
 }

@@ -47,8 +47,8 @@ const SINCE: Level = Level(2);
 pub enum RotateError {
     /// The first release could come back, and would read nothing.
     #[error(
-        "the cluster can still go back to its older release, which supports only one data key: `zyflow cluster upgrade` says until when, and \
-         `--now` ends it"
+        "rotating the data key needs a higher cluster level: see `zyflow cluster upgrade`, and add `--now` to \
+         skip the wait"
     )]
     Level,
     /// Each member must have the key before anything is sealed under it.
@@ -69,7 +69,7 @@ pub enum RotateError {
     Former(KeyId),
     /// All have the key, and one of them doesn't use it yet.
     #[error(
-        "the cluster has changed to data key {key}, but node {node} still seals with the old one: {reason}; run the command again"
+        "the cluster has changed to data key {key}, but node {node} still encrypts with the old one: {reason}; run the command again"
     )]
     Behind {
         /// The new key.
@@ -204,10 +204,8 @@ impl Keys {
             let newer = *newer.borrow_and_update();
             if let Some(key) = newer.filter(|key| self.is_newer(*key)) {
                 let this = Arc::clone(&self);
-                self.do_and_tell("the node can't seal with the cluster's new data key", move || {
-                    this.store.activate(key)
-                })
-                .await;
+                self.do_and_tell("cannot encrypt with the cluster's new data key", move || this.store.activate(key))
+                    .await;
             }
             self.let_go().await;
         }
@@ -276,7 +274,7 @@ impl Keys {
             let held = match self.consensus.ask_for_keys(node, &address, asked).await {
                 Ok(held) => held,
                 Err(reason) => {
-                    debug!(node, reason, "a node can't be asked for the key");
+                    debug!(node, reason, "cannot request the key from a node");
                     continue;
                 }
             };
@@ -285,7 +283,7 @@ impl Keys {
                 self.store.ring().learn(*key, *generation);
             }
             if held.given.is_empty() {
-                debug!(node, refused = held.refused, "a node doesn't give the key");
+                debug!(node, refused = held.refused, "a node didn't return the key");
                 continue;
             }
             let this = Arc::clone(self);
@@ -295,7 +293,7 @@ impl Keys {
                 this.fetched().extend(given.iter().map(|key| (key.id(), now)));
                 this.store.add(given)
             };
-            self.do_and_tell("keys of another node can't be taken over", take).await;
+            self.do_and_tell("cannot import another node's keys", take).await;
             if self.store.ring().missing().borrow().is_empty() {
                 return info!(node, "another node had the keys");
             }
@@ -321,8 +319,10 @@ impl Keys {
         let looked = self.files.spawn_blocking(move || this.look(seen_at)).await;
         let needs = match looked {
             Ok(Ok(needs)) => needs,
-            Ok(Err(reason)) => return warn!(reason, "what the old data keys are needed for isn't known: they stay"),
-            Err(error) => return warn!(%error, "what the old data keys are needed for isn't known: they stay"),
+            Ok(Err(reason)) => {
+                return warn!(reason, "cannot determine whether the old data keys are needed; keeping them");
+            }
+            Err(error) => return warn!(%error, "cannot determine whether the old data keys are needed; keeping them"),
         };
         self.consensus.renew_log(needs.last_under_others(active), active).await;
     }

@@ -69,7 +69,7 @@ pub enum JoiningError {
     #[error("an administrator must approve this key first: {0}")]
     Waits(String),
     /// There is nobody to let in.
-    #[error("nobody called {0} is waiting for approval: `zyflow invite --waiting` shows who is")]
+    #[error("{0} is not waiting for approval: see `zyflow invite --waiting`")]
     NobodyWaits(String),
     /// Somebody else was here before.
     #[error(

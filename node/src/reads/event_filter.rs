@@ -48,7 +48,7 @@ impl Filter {
     pub(crate) fn new(request: &v1::WatchRequest) -> Result<Self, ApiError> {
         let unknown = request.types.iter().find(|name| !Fact::NAMES.contains(&name.as_str()));
         if let Some(name) = unknown {
-            let message = format!("no event is of type `{name}`: there are {}", Fact::NAMES.join(", "));
+            let message = format!("unknown event type `{name}`: choose from {}", Fact::NAMES.join(", "));
             return Err(ApiError::new(ErrorCode::Invalid, message));
         }
         if request.types.len() > TYPES_MAX {

@@ -146,7 +146,7 @@ impl Feeds {
         let reason = match status.fatal {
             Some(reason) => Some(format!("this node has stopped serving ({reason}): follow another one")),
             None if seen.elapsed() > WITHOUT_QUORUM_MAX => {
-                Some("this node hears of no majority, so it may miss what others write: follow another one".to_owned())
+                Some("this node has no quorum, so it may miss edits: follow another one".to_owned())
             }
             None => None,
         };

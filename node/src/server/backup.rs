@@ -95,7 +95,7 @@ pub fn run(command: &BackupCommand) -> Result<String, String> {
 
 fn runtime() -> Result<tokio::runtime::Runtime, String> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(|error| format!("a runtime can't be made: {error}"))
+    runtime.map_err(|error| format!("cannot start the runtime: {error}"))
 }
 
 fn lineage_of(config: &Config) -> Result<Lineage, String> {
@@ -105,7 +105,7 @@ fn lineage_of(config: &Config) -> Result<Lineage, String> {
 /// A folder that is gone afterwards.
 fn working_folder(within: &Path) -> Result<tempfile::TempDir, String> {
     let made = tempfile::Builder::new().prefix("zyflow-backup-").tempdir_in(within);
-    made.map_err(|error| format!("no working folder can be made in {}: {error}", within.display()))
+    made.map_err(|error| format!("cannot create a working folder in {}: {error}", within.display()))
 }
 
 fn verify(folder: &Path, key: &Path, working: &Path) -> Result<String, String> {

@@ -29,7 +29,7 @@ pub fn look(config: &Config) -> Result<Vec<String>, String> {
     files.extend(secret.map(|file| ("console.oidc.client_secret_file", file)));
     let unreadable = files.into_iter().filter_map(|(key, path)| {
         let error = File::open(path).err()?;
-        Some(format!("{key}: {} can't be read by the user that runs this: {error}", path.display()))
+        Some(format!("{key}: {} can't be read by the current user: {error}", path.display()))
     });
     let unreadable: Vec<String> = unreadable.collect();
     if !unreadable.is_empty() {

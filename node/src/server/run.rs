@@ -85,7 +85,7 @@ use storage::{Storage, open_storage};
 #[derive(Debug, thiserror::Error)]
 pub enum RunError {
     /// The runtime.
-    #[error("a runtime can't be made")]
+    #[error("cannot start the runtime")]
     Runtime(#[source] io::Error),
     /// The lineage in the configuration.
     #[error("node.lineage `{0}` is not a UUID; it must be the same on every node of the cluster")]
@@ -163,7 +163,7 @@ async fn load_tls(config: &Config, source: &Source, joining: Option<&Joining>) -
 /// The tokens and the CA's key, on the node that has it.
 fn joining(config: &Config, layout: &Layout) -> Result<Option<Arc<Joining>>, RunError> {
     let open = |join| Joining::open(join, &config.node.cluster, &config.tls.ca, layout.join_dir());
-    let joining = config.join.as_ref().map(open).transpose().map_err(part("nodes can't join here"))?;
+    let joining = config.join.as_ref().map(open).transpose().map_err(part("cannot start the join service"))?;
     Ok(joining.map(Arc::new))
 }
 
@@ -462,7 +462,7 @@ impl Probe for NodeProbe {
         let status = self.consensus.status();
         match (&status.fatal, status.leader) {
             (Some(reason), _) => Some(format!("failed: {reason}")),
-            (None, None) => Some("no leader is known that a majority of the voters answers".to_owned()),
+            (None, None) => Some("no leader with a quorum is known".to_owned()),
             (None, Some(_)) => self.keys.lacks(),
         }
     }

@@ -46,10 +46,10 @@ const SPANS: &str = "zyflow_spans_total";
 const COUNTERS: [(&str, &str); 7] = [
     (SPANS, "Spans of traces, by whether they were sent to the collector or dropped"),
     (PROPOSALS, "Commands answered on this node, by result"),
-    (ANSWERS, "Lookups and writes in the caches of answers, by level and result"),
-    (CONFLICTS, "Conflicts recorded while this node led, by class, and by whether they wait for somebody"),
-    (ERRORS, "Errors that need a person, by the part of the program that logged them"),
-    (WARNINGS, "Failures that this node works around, by the part of the program that logged them"),
+    (ANSWERS, "Lookups and writes in the response caches, by level and result"),
+    (CONFLICTS, "Conflicts recorded while this node was the leader, by class and state"),
+    (ERRORS, "Errors that need an operator, by component"),
+    (WARNINGS, "Failures that this node works around, by component"),
     (REQUEST_ERRORS, "Calls of the API that were answered with an error, by operation and gRPC code"),
 ];
 
@@ -62,7 +62,7 @@ const RAFT_COMMIT: &str = "zyflow_raft_commit_duration_seconds";
 
 const HISTOGRAMS: [(&str, &str); 6] = [
     (COMMANDS, "From receiving a command on this node to its outcome, by kind of command"),
-    (REQUESTS, "Calls of the API until the answer begins, by operation"),
+    (REQUESTS, "Time until the response to an API call starts, by operation"),
     (SYNC, "Edits of files: from a save to its proposal and to its commit, and from the leader to other checkouts"),
     (LOG_SYNC, "Each fsync of the log"),
     (TABLES_COMMIT, "Each transaction that writes applied changes to SQLite"),

@@ -70,7 +70,7 @@ impl Breaker {
         let opened = self.circuit().failed(Instant::now());
         opened
             .inspect(|pause| {
-                warn!(service = self.service, reason, ?pause, "a service keeps failing, and isn't asked for a while");
+                warn!(service = self.service, reason, ?pause, "a service keeps failing; its circuit breaker is open");
             })
             .is_some()
     }

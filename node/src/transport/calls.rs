@@ -1,6 +1,6 @@
 //! Every RPC of the API, with the permission that it requires.
 //!
-//! An RPC that is not in [`CALLS`] is refused. `tests/permissions.rs` checks this list against docs/rights.md.
+//! An RPC that is not in [`CALLS`] is refused. `tests/permissions.rs` checks this list against its matrix.
 
 use zyflow_machine::record::Role;
 

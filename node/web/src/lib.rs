@@ -1,10 +1,10 @@
-//! What a node serves to browsers and to programs that speak HTTP: the console, `/api/v1`, MCP, and the calls of ZyFlow until 0.6.
+//! A node's HTTP services: the console, `/api/v1`, MCP and the legacy API.
 //!
 //! ```text
 //!   request ─▶ guard: host, origin ─▶ visitor: cookie or token ─▶ zyflow-ops ─▶ the node's gRPC services, over a pipe
 //! ```
-//! This crate is a client of the node that it runs in. It sees no tables and decides no rights: each visitor gets a connection that carries their
-//! token, and the services treat it like any other. Any node can answer any request: nothing is kept between them but the "active project" of the legacy routes.
+//! This crate is a client of the node that it runs in. Each caller gets a connection that carries their token, so the
+//! gRPC services check all permissions. Any node can serve any request: only the legacy API's active project is local.
 
 mod assets;
 mod commands;

@@ -171,10 +171,7 @@ impl Oidc {
         let url = format!("{}/.well-known/openid-configuration", self.provider.issuer.trim_end_matches('/'));
         let found: Discovery = parsed(self.call(self.request(reqwest::Method::GET, &url)?).await?)?;
         if found.issuer != self.provider.issuer {
-            return Err(unusable(format!(
-                "it calls itself `{}`, which has to stand in console.oidc.issuer",
-                found.issuer
-            )));
+            return Err(unusable(format!("its issuer is `{}`: set console.oidc.issuer to that", found.issuer)));
         }
         Ok(found)
     }

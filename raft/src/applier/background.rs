@@ -1,7 +1,7 @@
 //! A thread of low priority for entries that nobody on this node waits for.
 //!
 //! A follower learns that an entry is committed together with the next one, which it has to sync and acknowledge. If it applied the first on the
-//! consensus thread, that acknowledgement, and with it every writer, would wait for it (docs/figures.md#bounds).
+//! consensus thread, that acknowledgement, and with it every writer, would wait for it.
 
 use std::sync::mpsc;
 

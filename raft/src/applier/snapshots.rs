@@ -24,7 +24,7 @@ const SMALL_BYTES: u64 = 16 << 20;
 const LOG_BYTES_MAX: u64 = 1 << 30;
 
 /// A snapshot of a long log takes much of a small machine for as long as it is built. So in a burst of writes it waits at least this long after the last one,
-/// or after the start (docs/figures.md#bounds).
+/// or after the start.
 const PAUSE: Duration = Duration::from_mins(5);
 
 /// When the newest snapshot was begun, or else the node was started.
@@ -90,9 +90,9 @@ impl Applier {
     fn set_aside_if_bad(&self, file: &SnapshotFile) {
         let path = file.path.display();
         match self.snapshots.set_aside_if_bad(&file.path, &self.ring, &self.lineage) {
-            Ok(true) => error!(%path, "a snapshot is bad and was set aside: the next start goes without it"),
+            Ok(true) => error!(%path, "a damaged snapshot was set aside, and won't be used at the next start"),
             Ok(false) => {}
-            Err(error) => error!(%path, reason = error_chain(&error), "a snapshot can't be looked at or set aside"),
+            Err(error) => error!(%path, reason = error_chain(&error), "cannot inspect or move a snapshot"),
         }
     }
 }

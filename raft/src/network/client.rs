@@ -119,7 +119,7 @@ impl Link {
         });
         let answer = match timeout(limit, &mut calling).await {
             Ok(Ok(Ok(answer))) => answer,
-            Ok(Err(error)) => Err(RPCError::Network(NetworkError::from_string(format!("a call ended badly: {error}")))),
+            Ok(Err(error)) => Err(RPCError::Network(NetworkError::from_string(format!("a call failed: {error}")))),
             Ok(Ok(Err(_))) | Err(_) => {
                 Err(RPCError::Network(NetworkError::from_string(format!("node {target} did not answer in {limit:?}"))))
             }

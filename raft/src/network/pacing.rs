@@ -4,8 +4,8 @@
 //!   a follower that the majority needs    1 . 2 . 3 . 4 . 5 . 6 . 7      each entry at once, with the commit index of the one before
 //!   a spare follower                      1 . . . . . 234 . . . . 567    what has gathered, after a pause
 //! ```
-//! A follower is spare while its answers come after the commit that they are about. It then wakes, syncs and answers once for several entries
-//! (docs/figures.md#pacing). An answer that comes before its commit ends the pause at once. Some follower's answer comes before each commit, so those
+//! A follower is spare while its answers come after the commit that they are about. It then wakes, syncs and answers once for several entries.
+//! An answer that comes before its commit ends the pause at once. Some follower's answer comes before each commit, so those
 //! that made the last majority never pause, and if one of them stalls, a write waits for the rest of one pause.
 
 use std::sync::Arc;

@@ -258,7 +258,7 @@ impl Peers {
         }
         let reason = format!("it was removed from the cluster, says node {peer}; stop it, its id is never used again");
         if lost_data::leave_service(&self.out_of_service, &reason) {
-            error!(peer, reason, "this node serves nothing and takes no part any more");
+            error!(peer, reason, "this node has stopped serving and voting");
         }
     }
 

@@ -131,7 +131,7 @@ impl PeerService {
             let candidates = request.last_log_id.as_ref().map(|last| last.index);
             // It isn't told that it has lost its data: a call that comes late looks the same.
             if candidates < self.shared.peers.log_ends.of(caller.node()) {
-                return Err(caller.refuse("it has had more of the log than it says"));
+                return Err(caller.refuse("its log is shorter than it was before"));
             }
             let own = self.shared.raft.metrics().borrow_watched().last_log_index;
             if own.is_none() && candidates > Some(self.shared.config.empty_votes_max) {

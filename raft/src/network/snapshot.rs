@@ -51,7 +51,7 @@ pub(crate) enum SendError {
     },
     #[error("the receiver refused or was lost")]
     Call(#[from] Status),
-    #[error("the receiver answered nonsense")]
+    #[error("the receiver sent an invalid response")]
     Reply(#[from] WireError),
 }
 
@@ -177,7 +177,7 @@ pub(crate) async fn receive(
     let (vote, meta) = check_head(&head, caller, shared)?;
     if head.offset > 0 {
         shared.counters.snapshots_resumed.add(1);
-        info!(name = head.name, from = head.offset, of = head.total_bytes, "a snapshot goes on where it was");
+        info!(name = head.name, from = head.offset, of = head.total_bytes, "resuming a snapshot transfer");
     }
     let (tx, rx) = mpsc::channel(CHUNKS_WAITING_MAX);
     let (store, ring, lineage) = (shared.snapshots.clone(), Arc::clone(&shared.ring), shared.config.lineage);

@@ -396,7 +396,7 @@ fn fail(batches: impl IntoIterator<Item = SealedBatch>, fatal: &Fatal<TypeConfig
         let error = match fatal {
             Fatal::Stopped => ProposeError::Stopping(fate),
             Fatal::StorageError(_) | Fatal::Panicked => {
-                error!(%fatal, "consensus stopped while an entry was under way");
+                error!(%fatal, "consensus stopped while an entry was in flight");
                 ProposeError::Fatal(fatal.to_string())
             }
         };

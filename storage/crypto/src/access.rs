@@ -58,7 +58,7 @@ pub struct AccessToken {
 
 /// A text that is no token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("this is no access token: one is `zyt_` and 96 hexadecimal digits; `zyflow auth token` makes them")]
+#[error("invalid access token: expected `zyt_` and 96 hexadecimal digits; create one with `zyflow auth token`")]
 pub struct AccessTokenError;
 
 impl AccessToken {

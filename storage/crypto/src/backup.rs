@@ -103,7 +103,7 @@ pub enum ObjectError {
     },
     /// It doesn't follow the one before.
     #[error(
-        "it doesn't go on from the object before it ({0}): an object is missing, was replaced, or is of another backup"
+        "it doesn't continue the object before it ({0}): an object is missing, was replaced, or is from another backup"
     )]
     Chain(&'static str),
 }
@@ -148,7 +148,7 @@ impl Header {
     pub fn decode(bytes: &[u8; HEADER_BYTES]) -> Result<Self, ObjectError> {
         let mut parts = Parts(bytes);
         if parts.take::<8>() != *MAGIC {
-            return Err(ObjectError::Damaged("it doesn't begin as an object of a backup"));
+            return Err(ObjectError::Damaged("it is not a backup object"));
         }
         match u16::from_be_bytes(parts.take()) {
             FORMAT => {}
@@ -192,7 +192,9 @@ impl Checked {
         match next.previous {
             Some(previous) if previous != self.hash => Err(ObjectError::Chain("it names another object")),
             Some(_) if next.first != self.header.last + 1 => Err(ObjectError::Chain("revisions are missing")),
-            Some(_) if next.oldest != self.header.oldest => Err(ObjectError::Chain("its past begins elsewhere")),
+            Some(_) if next.oldest != self.header.oldest => {
+                Err(ObjectError::Chain("its history starts at another revision"))
+            }
             None | Some(_) => Ok(()),
         }
     }
@@ -205,7 +207,7 @@ impl Checked {
 pub fn may_begin(header: &Header) -> Result<(), ObjectError> {
     match header.previous {
         None => Ok(()),
-        Some(_) => Err(ObjectError::Chain("nothing is there before it")),
+        Some(_) => Err(ObjectError::Chain("the object before it is missing")),
     }
 }
 
@@ -386,7 +388,7 @@ impl<R: Read> Frames<R> {
     fn read(&mut self, out: &mut [u8]) -> Result<(), ObjectError> {
         self.source.read_exact(out).map_err(|error| {
             let is_cut = error.kind() == io::ErrorKind::UnexpectedEof;
-            if is_cut { ObjectError::Damaged("it is cut short") } else { ObjectError::Io(error) }
+            if is_cut { ObjectError::Damaged("it is truncated") } else { ObjectError::Io(error) }
         })?;
         self.bytes += u64::try_from(out.len()).unwrap_or(u64::MAX);
         self.hasher.update(out);
@@ -476,7 +478,7 @@ mod tests {
             (Header { number: 9, ..next.clone() }, "isn't the next one"),
             (Header { previous: Some([1; 32]), ..next.clone() }, "names another object"),
             (Header { first: 252, ..next.clone() }, "revisions are missing"),
-            (Header { oldest: 21, ..next.clone() }, "its past begins elsewhere"),
+            (Header { oldest: 21, ..next.clone() }, "its history starts at another revision"),
         ];
         for (header, expected) in cases {
             let error = base.precedes(&header).unwrap_err().to_string();

@@ -83,7 +83,7 @@ impl fmt::Debug for Lineage {
 
 /// A text that is no lineage.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{0:?} is no lineage: give a uuid, 32 hexadecimal digits with or without hyphens (`zyflow status` shows it)")]
+#[error("invalid lineage {0:?}: give a uuid, 32 hexadecimal digits with or without hyphens (`zyflow status` shows it)")]
 pub struct LineageError(String);
 
 impl FromStr for Lineage {
@@ -109,13 +109,13 @@ impl FromStr for Lineage {
 #[derive(Debug, thiserror::Error)]
 pub enum SealError {
     /// The caller's own limit should have refused it before.
-    #[error("{bytes} bytes are too many to seal, the limit is {PLAINTEXT_BYTES_MAX}: send them in smaller batches")]
+    #[error("{bytes} bytes are too many to encrypt, the limit is {PLAINTEXT_BYTES_MAX}: send them in smaller batches")]
     TooLarge {
         /// Length of the plaintext.
         bytes: usize,
     },
     /// No randomness, no sealing.
-    #[error("sealing a record: {0}")]
+    #[error("encrypting a record: {0}")]
     Random(#[from] RandomError),
 }
 
@@ -124,8 +124,8 @@ pub enum SealError {
 pub enum OpenError {
     /// Shorter than the shortest envelope.
     #[error(
-        "a sealed record of {bytes} bytes is cut short (at least {OVERHEAD_BYTES}): the copy is damaged, take it again from \
-         another node or backup"
+        "an encrypted record of {bytes} bytes is truncated (at least {OVERHEAD_BYTES}): the copy is damaged, \
+         take it again from another node or backup"
     )]
     Truncated {
         /// Length of what there was.
@@ -133,8 +133,8 @@ pub enum OpenError {
     },
     /// Not an envelope, or one of a later format.
     #[error(
-        "no known sealed format (it begins {magic:#04x} {format} {algorithm}): either this is no sealed record, or a newer \
-         release wrote it and this node has to be upgraded"
+        "unknown encryption format (it begins {magic:#04x} {format} {algorithm}): either this is not an \
+         encrypted record, or a newer release wrote it and this node has to be upgraded"
     )]
     UnknownFormat {
         /// First byte, `b'Z'` in every format.
@@ -146,7 +146,7 @@ pub enum OpenError {
     },
     /// Sealed under a key that the ring lacks.
     #[error(
-        "sealed under data key {id}, which isn't here: use the key file with that id, or put its lines below those of the one that there is"
+        "encrypted with data key {id}, which is missing: use the key file with that id, or append it to the current key file"
     )]
     UnknownKey {
         /// The id in the header.
@@ -154,8 +154,8 @@ pub enum OpenError {
     },
     /// A key with that id is there, but it is not the one that sealed this.
     #[error(
-        "data key {id} is not the key that sealed this record, or the record's header is damaged: compare this node's key \
-         file with that of a healthy node"
+        "data key {id} is not the key that encrypted this record, or the record's header is damaged: compare \
+         this node's key file with that of a healthy node"
     )]
     Commitment {
         /// The id in the header.
@@ -163,8 +163,8 @@ pub enum OpenError {
     },
     /// Right key, but the contents, the entry id, the lineage or the purpose are not those that were sealed.
     #[error(
-        "a record sealed under data key {id} doesn't authenticate: it was altered, or it belongs to another lineage than \
-         {lineage}; take it again from another node or backup"
+        "a record encrypted with data key {id} doesn't authenticate: it was altered, or it doesn't belong to \
+         lineage {lineage}; take it again from another node or backup"
     )]
     Authentication {
         /// The id in the header.
@@ -173,7 +173,7 @@ pub enum OpenError {
         lineage: Lineage,
     },
     /// Longer than anything that is ever sealed.
-    #[error("a sealed record of {bytes} bytes is longer than any that is written: the length is damaged or hostile")]
+    #[error("an encrypted record of {bytes} bytes exceeds the limit: its length is damaged")]
     TooLarge {
         /// Length of what there was.
         bytes: usize,

@@ -136,8 +136,8 @@ pub enum IdentityError {
     },
     /// One URI, but not of ours.
     #[error(
-        "its URI {uri:?} is no identity: {problem}; expected \
-         spiffe://CLUSTER/ROLE/ID; use a certificate made for this cluster (deploy/certificates.sh)"
+        "its URI {uri:?} is not a valid identity: {problem}; expected spiffe://CLUSTER/ROLE/ID; use a \
+         certificate made for this cluster (deploy/certificates.sh)"
     )]
     Malformed {
         /// The URI.

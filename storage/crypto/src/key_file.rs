@@ -34,8 +34,8 @@ pub enum KeyFileError {
     File(#[from] PrivateFileError),
     /// The key would be copied, backed up and stolen along with what it protects.
     #[error(
-        "the data key file {} lies inside the data folder {}: keep it elsewhere (for instance /etc/zyflow/data.key), so that \
-         a copy of the data doesn't carry its key, and change the configuration to its new place",
+        "the data key file {} is inside the data folder {}: keep it elsewhere (for instance \
+         /etc/zyflow/data.key), so that a copy of the data doesn't carry its key, and update the configuration",
         path.display(), data_dir.display()
     )]
     InsideDataFolder {
@@ -54,8 +54,9 @@ pub enum KeyFileError {
     },
     /// Not what [`create_key_file`] writes.
     #[error(
-        "{} is no data key file ({problem}): expected the line `{HEADER}NUMBER` and a line of 64 hexadecimal digits; copy the \
-         file again from another node, or, for a new cluster only, make one with `certificates.sh key FILE`",
+        "{} is not a data key file ({problem}): expected the line `{HEADER}NUMBER` and a line of 64 hexadecimal \
+         digits; copy the file again from another node, or, for a new cluster only, make one with \
+         `certificates.sh key FILE`",
         path.display()
     )]
     Malformed {
@@ -179,7 +180,7 @@ fn parse(contents: &[u8]) -> Result<(DataKey, Vec<DataKey>), &'static str> {
 }
 
 fn parse_key<'a>(header: &str, lines: &mut impl Iterator<Item = &'a str>) -> Result<DataKey, &'static str> {
-    let id = header.strip_prefix(HEADER).ok_or("its first line is another one")?;
+    let id = header.strip_prefix(HEADER).ok_or("its first line is wrong")?;
     let is_decimal = !id.is_empty() && id.bytes().all(|byte| byte.is_ascii_digit());
     let id = id.parse().ok().filter(|_| is_decimal).ok_or("the id is not a number below 2^32")?;
     let mut bytes = <[u8; 32]>::from_hex(lines.next().ok_or("the key's line is missing")?)
@@ -309,8 +310,8 @@ mod tests {
         let key = "5a".repeat(32);
         let cases = [
             (String::new(), "it is empty"),
-            (format!("{key}\n"), "its first line is another one"),
-            (format!("zyflow-data-key v2 id=1\n{key}\n"), "its first line is another one"),
+            (format!("{key}\n"), "its first line is wrong"),
+            (format!("zyflow-data-key v2 id=1\n{key}\n"), "its first line is wrong"),
             (format!("{HEADER}\n{key}\n"), "the id is not a number below 2^32"),
             (format!("{HEADER}+1\n{key}\n"), "the id is not a number below 2^32"),
             (format!("{HEADER}4294967296\n{key}\n"), "the id is not a number below 2^32"),

@@ -67,7 +67,7 @@ pub enum KeyStoreError {
     #[error("data keys from another node can't be opened: {0}")]
     Given(#[from] OpenError),
     /// Sealing them.
-    #[error("the data keys can't be sealed: {0}")]
+    #[error("cannot encrypt the data keys: {0}")]
     Seal(#[from] SealError),
     /// No randomness, no sealing.
     #[error(transparent)]
@@ -318,11 +318,11 @@ struct Contents {
 
 fn load(path: &Path, ring: &KeyRing) -> Result<Contents, KeyStoreError> {
     let contents = private_file::read(path)?;
-    let mut rest = contents.strip_prefix(HEADER).ok_or_else(|| damaged(path, &"it begins with something else"))?;
+    let mut rest = contents.strip_prefix(HEADER).ok_or_else(|| damaged(path, &"its header is wrong"))?;
     let (has, mut needs) = (ring.active().id(), Vec::new());
     while let Some((length, after)) = rest.split_first_chunk() {
         let length = usize::try_from(u32::from_be_bytes(*length)).unwrap_or(usize::MAX);
-        let (envelope, after) = after.split_at_checked(length).ok_or_else(|| damaged(path, &"it is cut short"))?;
+        let (envelope, after) = after.split_at_checked(length).ok_or_else(|| damaged(path, &"it is truncated"))?;
         rest = after;
         match envelope::open(ring, Purpose::Keys, &NO_LINEAGE, envelope) {
             Ok(opened) => return parse(&Zeroizing::new(opened.plaintext)).map_err(|problem| damaged(path, &problem)),
@@ -331,7 +331,7 @@ fn load(path: &Path, ring: &KeyRing) -> Result<Contents, KeyStoreError> {
         }
     }
     if needs.is_empty() {
-        Err(damaged(path, &"it is cut short"))
+        Err(damaged(path, &"it is truncated"))
     } else {
         Err(KeyStoreError::OtherKey { path: path.to_owned(), needs, has })
     }
@@ -342,7 +342,7 @@ fn damaged(path: &Path, problem: &impl ToString) -> KeyStoreError {
 }
 
 fn parse(plain: &[u8]) -> Result<Contents, &'static str> {
-    const OTHER: &str = "its contents are of another form";
+    const OTHER: &str = "its contents are malformed";
     let mut lines = str::from_utf8(plain).map_err(|_| OTHER)?.lines();
     let active = lines.next().and_then(|line| line.parse().ok()).ok_or(OTHER)?;
     let mut contents = Contents { active: KeyId(active), keys: Vec::new(), former: BTreeSet::new() };

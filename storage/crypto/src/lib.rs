@@ -1,4 +1,4 @@
-//! What ZyFlow seals with, and how its processes know each other.
+//! Encryption, keys and TLS identities. To *seal* is to encrypt and authenticate, and to *open* is the reverse.
 //!
 //! ```text
 //!   data key (a file, outside the data folder)          CA certificate + own certificate and key
@@ -12,20 +12,14 @@
 //!                base texts), never leaves that node
 //! ```
 //!
-//! Two layers of sealing, for two jobs. [`envelope`] is for what the cluster shares: an entry is sealed once, by the
-//! leader, and every replica, log, snapshot and backup holds those same bytes. [`local`] is for what a node computes from
-//! it: many small records, read and written all day, under a key that only that node has.
+//! [`envelope`] seals shared data: log entries, snapshots and backups. [`local`] seals the small records that one node
+//! derives, with that node's key. [`key_store`] holds rotated data keys, and [`backup`] is the outer format of a
+//! backup, which can be checked without a key.
 //!
-//! The data key can change while nodes run: [`key_store`] has those that came after the one of the file.
+//! [`identity`] and [`holder`] read the id and the name from a certificate, and [`tls`] accepts only certificates of
+//! the cluster. [`join`] issues certificates, and [`access`] tokens. The node derives permissions from an [`Identity`].
 //!
-//! [`backup`] is the outside of a backup's objects: what of them is checked without any key.
-//!
-//! [`identity`] says who a certificate speaks for, [`holder`] what people call them; [`tls`] makes configurations, an acceptor and a connector that accept
-//! nobody else; [`join`] is how a new node gets its certificate,
-//! [`access`] what a program shows that has none. Who may *do* what is decided elsewhere, from the [`Identity`] that this crate hands over.
-//!
-//! Deliberately not here: permissions, when the data key changes, and any knowledge of terms, log indexes or revisions. A log id
-//! can be written twice with different contents, so neither a nonce nor a key nor associated data may come from one.
+//! A log position can be written twice with different contents, so no nonce, key or associated data depends on one.
 
 mod key;
 mod private_file;

@@ -76,7 +76,7 @@ pub enum LocalKeyError {
     #[error("node key file: {0}")]
     File(#[from] PrivateFileError),
     /// The node key could not be sealed under the data key.
-    #[error("sealing the node key {}: {source}", path.display())]
+    #[error("encrypting the node key {}: {source}", path.display())]
     Wrap {
         /// The node key's file.
         path: PathBuf,
@@ -85,8 +85,9 @@ pub enum LocalKeyError {
     },
     /// The node key doesn't open under the data keys of this node.
     #[error(
-        "cannot open the node key {}: {source}. This is what a wrong data key file looks like. If the data key that sealed it \
-         is lost, what this node derived (tables, base texts) is unreadable: move the data folder away and let the node join again",
+        "cannot open the node key {}: {source}. The usual cause is a wrong data key file. If the right one is \
+         lost, this node's tables and checkout state are unreadable: move the data folder away and let the node \
+         join again",
         path.display()
     )]
     Unwrap {
@@ -104,7 +105,7 @@ pub enum LocalKeyError {
         bytes: usize,
     },
     /// No randomness, no sealing.
-    #[error("sealing a local record: {0}")]
+    #[error("encrypting a local record: {0}")]
     Random(#[from] RandomError),
     /// Over [`PLAINTEXT_BYTES_MAX`].
     #[error("a local record of {bytes} bytes is over the limit of {PLAINTEXT_BYTES_MAX}")]
@@ -114,7 +115,7 @@ pub enum LocalKeyError {
     },
     /// Shorter than the shortest record, or of an unknown format.
     #[error(
-        "{bytes} bytes are no sealed local record: the database or file is damaged; rebuild it from snapshot and log"
+        "{bytes} bytes are not an encrypted local record: the database or file is damaged; rebuild it from snapshot and log"
     )]
     Malformed {
         /// Length of what there was.

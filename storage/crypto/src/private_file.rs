@@ -41,7 +41,7 @@ pub enum PrivateFileError {
     },
     /// Others on this machine can read or write the secret.
     #[error(
-        "{} has mode {mode:04o}, so others than its owner may use it: run `chmod 600 {}`; if others could read it until \
+        "{} has mode {mode:04o}, so other users can access it: run `chmod 600 {}`; if others could read it until \
          now, replace the secret too",
         path.display(), path.display()
     )]
@@ -52,7 +52,7 @@ pub enum PrivateFileError {
         mode: u32,
     },
     /// No secret is this long.
-    #[error("{} is over {SECRET_BYTES_MAX} bytes, which no key file is: check the path", path.display())]
+    #[error("{} is over {SECRET_BYTES_MAX} bytes, too large for a key file: check the path", path.display())]
     TooLarge {
         /// The file.
         path: PathBuf,

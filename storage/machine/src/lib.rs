@@ -1,17 +1,20 @@
-//! The replicated state machine of ZyFlow: what the state is and how a command changes it.
+//! The replicated state machine: the state, and how commands change it.
 //!
-//! Read it in this order. [`id`] names positions in the log and the records born there. [`record`] is what the state
-//! consists of: projects, changes (one `tasks.md` each), blocks, conflicts. [`command`] is what can be asked, [`event`] is
-//! what a command did as a fact, [`outcome`] is what the proposer is told. [`view`] is all that the machine may see of the
-//! state; a node answers it from memory and SQLite, a test from a `BTreeMap`. [`machine`] applies batches: decide over a
-//! view, [`evolve`] into row changes, sessions for exactly-once, cluster time, digest.
+//! ```text
+//!   command + view ──decide──▶ events ──evolve──▶ new record versions ──▶ digest
+//!                      └─────▶ outcome, stored in the caller's session
+//! ```
 //!
-//! Beside them: [`order_key`] places blocks between blocks, [`digest`] sums up the state, [`rows`] takes what an entry makes, [`signature`] names who did something, [`mod@format`] gives everything that is
-//! stored its bytes, [`forget`] takes a text out of what there is, [`level`] says since when a rule holds, [`limits`] names what is refused as too much, [`map_view`] is the state of tests, and [`planted`] are bugs that tests of tests need.
+//! Read [`id`] and [`record`] for the state, [`command`], [`event`] and [`outcome`] for its changes, and then
+//! [`machine`] and [`evolve`]. The machine reads the state through a [`view`]: SQLite on a node, and [`map_view`] in
+//! tests. It hands new versions to [`rows`].
 //!
-//! This crate does no IO, reads no clock, draws no randomness and knows no text algorithm: the proposer merges, the machine
-//! compares revisions. The same batches over the same view give the same rows on every node, whatever its speed, platform
-//! or history of restarts; `clippy.toml` beside this crate bans what would break that.
+//! [`mod@format`] encodes stored data, [`level`] gates new behaviour, and [`limits`] bounds commands. [`order_key`]
+//! orders blocks, [`digest`] hashes the state, [`signature`] records authors, [`forget`] redacts text, and [`planted`]
+//! injects bugs to test the checkers.
+//!
+//! The same batches give the same rows on every node. `clippy.toml` therefore bans IO, clocks and randomness here.
+//! The machine parses no Markdown: the proposer merges, and the machine compares revisions.
 
 pub mod command;
 mod decide;

@@ -1,5 +1,7 @@
 //! What the proposer is told.
 
+mod wording;
+
 use crate::id::{ClusterTime, EventId, RecordId, Revision};
 use crate::record::Status;
 use serde::{Deserialize, Serialize};

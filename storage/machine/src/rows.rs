@@ -1,7 +1,7 @@
 //! Where the machine puts the rows that it makes.
 //!
 //! Each row is handed over as soon as it is made, and the machine keeps only a few numbers of it. So the tables can encode a row and free it while it
-//! is still in the processor's cache, and the next row reuses that memory (docs/figures.md#streamed).
+//! is still in the processor's cache, and the next row reuses that memory.
 
 use crate::digest::Digest;
 use crate::event::{Provenance, RowChange};
@@ -28,7 +28,7 @@ pub trait Rows {
 pub struct NewRow<'a> {
     /// The version and its event.
     pub change: RowChange,
-    /// Its record as [`crate::format::encode_record`] makes it. The digest needs these bytes too, so they are made once (docs/figures.md#once).
+    /// Its record as [`crate::format::encode_record`] makes it. The digest needs these bytes too, so they are made once.
     pub encoded: &'a [u8],
     /// What it adds to the digest.
     pub summand: Digest,

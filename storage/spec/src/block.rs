@@ -50,7 +50,7 @@ impl From<BlockKind> for u8 {
 
 /// A stored number that names no [`BlockKind`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("{0} is no kind of block; the data was written by a newer version or is damaged")]
+#[error("unknown block kind {0}; the data was written by a newer version or is damaged")]
 pub struct UnknownBlockKind(pub u8);
 
 impl TryFrom<u8> for BlockKind {

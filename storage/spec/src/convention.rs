@@ -59,7 +59,7 @@ pub enum ConventionError {
         reason: &'static str,
     },
     /// More than [`TEAM_MARKS_MAX`] marks.
-    #[error("{marks} marks of your own, and there may be {TEAM_MARKS_MAX}")]
+    #[error("{marks} custom marks, but the limit is {TEAM_MARKS_MAX}")]
     TooMany {
         /// How many.
         marks: usize,

@@ -46,7 +46,7 @@ pub enum Target<I> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum EditError {
     /// There is no such task.
-    #[error("{id} is no task of the file")]
+    #[error("{id} is not a task of this file")]
     NoTask {
         /// The id asked for.
         id: String,
@@ -62,7 +62,7 @@ pub enum EditError {
     OtherTable,
     /// The file would be read otherwise than meant.
     #[error(
-        "the file would have {found} tasks and not {wanted}: the words begin something that hides or makes others, such as a comment"
+        "the file would have {found} tasks and not {wanted}: the text hides or adds tasks, for example by opening a comment"
     )]
     Misread {
         /// How many there would be.

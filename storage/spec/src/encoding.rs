@@ -54,7 +54,9 @@ pub enum DecodeError {
         offset: usize,
     },
     /// The file is over [`FILE_BYTES_MAX`].
-    #[error("{bytes} bytes, and a synced file may have {limit}; split it or leave it out of the project's globs")]
+    #[error(
+        "it has {bytes} bytes, but the limit for a synced file is {limit}; split it or leave it out of the project's globs"
+    )]
     TooLarge {
         /// Size of the file.
         bytes: usize,

@@ -1,4 +1,4 @@
-//! The specification side of the cluster: `tasks.md` files as documents that are read, compared, merged and written without losing a byte.
+//! Parses, compares, merges and prints task files without losing a byte.
 //!
 //! ```text
 //! bytes --decode--> canonical text --parse--> Document --print--> the same text --encode--> the same bytes
@@ -7,21 +7,21 @@
 //!                          merge3(base, local, current)          ->  operations + conflicts
 //! ```
 //!
-//! - [`decode`], [`encode`]: what one checkout does differently (line ends, byte order mark, final newline), kept apart from the text.
-//! - [`parse`]: a document is a sequence of [`Block`]s that concatenate to the text. Never fails, on any text.
-//! - [`parse_known`]: the same beside an earlier state: a task whose mark isn't understood stays a task.
-//! - [`align`]: which block of a new text is which known one; a task keeps its identity through renumbering, rewording and moving.
-//! - [`diff`], [`apply`]: the fewest operations between two states, and what operations mean.
-//! - [`merge3`], [`merge_words`], [`merge_text`]: three-way merge by fields and words; what can't be united becomes a [`Conflict`].
-//! - [`settle`]: what a project's [`Strategies`] make of the conflicts; [`severity`]: how much one matters.
-//! - [`detect`], [`Convention`]: which dialect a file follows, and what marks mean in it.
-//! - [`facts`], [`express`]: what a file says about its tasks as fields, and how a state is written into it.
-//! - [`outline()`], [`IdIndex`]: sections, subtasks, dependencies and the order that a plan implies.
-//! - [`add_task`], [`remove_task`], [`move_task`], [`reworded`]: what commands do to a file, written as the file writes it.
-//! - [`summarize`], [`check`]: counts, dialect and oddities of one file; [`unread`]: lines that look like tasks and are none.
+//! | functions | purpose |
+//! |---|---|
+//! | [`decode`], [`encode`] | separate line endings and the byte order mark from the text |
+//! | [`parse`], [`parse_known`] | split any text into [`Block`]s; the second keeps a task whose mark became unknown |
+//! | [`align`] | match blocks with earlier ones, through renumbering, rewording and moves |
+//! | [`diff`], [`apply`] | compute and apply operations on blocks |
+//! | [`merge3`], [`merge_words`], [`merge_text`] | three-way merge; incompatible edits become a [`Conflict`] |
+//! | [`settle`], [`severity`] | resolve conflicts by a project's [`Strategies`], and rank them |
+//! | [`detect`], [`Convention`] | find a file's dialect and the meaning of its marks |
+//! | [`facts`], [`express`] | read task fields from the text, and write a status into it |
+//! | [`outline()`], [`IdIndex`] | sections, subtasks, dependencies and implied order |
+//! | [`add_task`], [`remove_task`], [`move_task`], [`reworded`] | edit a file in its own style |
+//! | [`summarize`], [`check`], [`unread`] | counts, problems, and lines that only look like tasks |
 //!
-//! Everything is a pure function of its arguments: no files, no clock, no randomness, no hash order; equal inputs give equal outputs on
-//! every machine. Running time is near linear for any input, by named limits rather than deadlines.
+//! All functions are pure and deterministic. Named limits keep their running time near linear for any input.
 
 #![cfg_attr(test, expect(clippy::needless_raw_string_hashes, reason = "expect-test writes its data so"))]
 

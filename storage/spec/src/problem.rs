@@ -149,9 +149,9 @@ pub enum UnreadReason {
 impl UnreadReason {
     fn explain(self, mark: &str, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::EscapedBox => write!(out, "a backslash stands before its box: write `- {mark} text`"),
+            Self::EscapedBox => write!(out, "its box is escaped with a backslash: write `- {mark} text`"),
             Self::OpenBox => write!(out, "its box isn't closed: write `- {mark} text`"),
-            Self::BoxBehindNumber => write!(out, "its number stands before the box: write `- {mark} 1.2 text`"),
+            Self::BoxBehindNumber => write!(out, "its number is before the box: write `- {mark} 1.2 text`"),
             Self::OddStart => write!(out, "it doesn't begin with a plain `-`: write `- {mark} text`"),
             Self::Heading => write!(out, "it is a heading: write `- {mark} text`"),
             Self::UnknownMark => write!(out, "`{mark}` isn't known as a mark here: write `- [ ] text`"),
@@ -239,7 +239,9 @@ impl fmt::Display for Problem {
                 let others: Vec<&str> = others.iter().map(|other| other.as_str()).collect();
                 write!(out, "read as {dialect}, but there are signs of {}: choose a dialect", others.join(", "))
             }
-            Self::TooManyBlocks { blocks, limit } => write!(out, "{blocks} blocks, and a synced file may have {limit}"),
+            Self::TooManyBlocks { blocks, limit } => {
+                write!(out, "{blocks} blocks, but the limit for a synced file is {limit}")
+            }
             Self::NotUtf8 { offset } => DecodeError::NotUtf8 { offset: *offset }.fmt(out),
             Self::TooLarge { bytes, limit } => DecodeError::TooLarge { bytes: *bytes, limit: *limit }.fmt(out),
         }

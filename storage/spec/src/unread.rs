@@ -73,16 +73,14 @@ fn front_matter(blocks: &[Block]) -> Vec<Problem> {
     let mut problems = Vec::new();
     for entry in &entries {
         if let Some(line) = seen.get(entry.key) {
-            problems.push(problem(
-                entry,
-                format!("it stands in line {line} already, and that one counts: delete one of them"),
-            ));
+            problems
+                .push(problem(entry, format!("it repeats line {line}, which takes precedence: delete one of them")));
             continue;
         }
         seen.insert(entry.key, entry.line);
         let value = entry.value();
         if let Some(reason) = value.problem {
-            problems.push(problem(entry, format!("it is no YAML ({reason}): put the value in quotes")));
+            problems.push(problem(entry, format!("it is invalid YAML ({reason}): put the value in quotes")));
         } else if entry.key == "status" && value.items.len() != 1 && !entry.first_line().is_empty() {
             let reason = format!("it isn't one word, and counts as open: write `status: {}`", status::FIRST);
             problems.push(problem(entry, reason));
@@ -224,7 +222,7 @@ mod tests {
         check(
             "* \\[ ] one\n* \\[ ] two\n\n- 1.1 [x] three\n- [x 1.2 four\nintro:\n  1.3 [ ] five\n\n– [ ] six\n## [x] 7. seven\n",
             &expect![[r#"
-                line 1: no task, since a backslash stands before its box: write `- [ ] text` (2 lines)
+                line 1: no task, since its box is escaped with a backslash: write `- [ ] text` (2 lines)
                 line 5: no task, since its box isn't closed: write `- [x] text`
                 line 10: no task, since it is a heading: write `- [x] text`
             "#]],

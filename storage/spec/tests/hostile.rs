@@ -59,7 +59,7 @@ fn yaml_with_anchors_tags_and_repeated_keys() {
     let told: Vec<String> = told.iter().map(ToString::to_string).filter(|told| told.contains("`id`")).collect();
     assert_eq!(
         told,
-        ["line 35: `id` in the front matter: it stands in line 2 already, and that one counts: delete one of them"]
+        ["line 35: `id` in the front matter: it repeats line 2, which takes precedence: delete one of them"]
     );
     assert_eq!(use_all(&front(&"id: t-3\n".repeat(200))), 2);
     assert_eq!(use_all(&front(&format!("deep: {}\n", "[".repeat(60_000)))), 2);

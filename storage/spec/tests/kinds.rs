@@ -219,7 +219,7 @@ fn what_hides_or_lacks_tasks_is_told() {
         expect![[r#"
         ! line 1: no task, since it is a heading: write `- [x] text`
         ! line 2: no task, since it is a heading: write `- ✅ text`
-        ! line 3: no task, since a backslash stands before its box: write `- [ ] text`
+        ! line 3: no task, since its box is escaped with a backslash: write `- [ ] text`
     "#]],
     );
 }
@@ -264,7 +264,7 @@ fn a_file_is_one_task_by_its_front_matter() {
         expect![[r#"
         in-progress task-4: Wax the skis before the snow (kim)
         todo #1: It is dry
-        ! line 7: `assignee` in the front matter: it is no YAML (unexpected character: `@'): put the value in quotes
+        ! line 7: `assignee` in the front matter: it is invalid YAML (unexpected character: `@'): put the value in quotes
     "#]],
     );
     read(
@@ -272,7 +272,7 @@ fn a_file_is_one_task_by_its_front_matter() {
         expect![[r#"
         todo task-4: Barn: paint it (kim)
         todo #1: It is dry
-        ! line 3: `title` in the front matter: it is no YAML (mapping values are not allowed in this context): put the value in quotes
+        ! line 3: `title` in the front matter: it is invalid YAML (mapping values are not allowed in this context): put the value in quotes
     "#]],
     );
     read(
@@ -280,7 +280,7 @@ fn a_file_is_one_task_by_its_front_matter() {
         expect![[r#"
         done task-4: Kim's barn by 2026-03-04
         todo #1: It is dry
-        ! line 5: `status` in the front matter: it stands in line 4 already, and that one counts: delete one of them
+        ! line 5: `status` in the front matter: it repeats line 4, which takes precedence: delete one of them
     "#]],
     );
     read(

@@ -64,7 +64,7 @@ impl Archive {
             let (checked, keys) =
                 backup::check_with_keys(BufReader::with_capacity(1 << 20, file)).map_err(BackupError::object(&name))?;
             if checked.header.number != number {
-                return Err(BackupError::damaged(&name, "it has the number of another one"));
+                return Err(BackupError::damaged(&name, "its number doesn't match its name"));
             }
             match objects.last() {
                 Some(last) => last.checked.precedes(&checked.header),

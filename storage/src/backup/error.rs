@@ -34,7 +34,7 @@ pub enum BackupError {
         dir: PathBuf,
     },
     /// An object is wrong by itself or in its place.
-    #[error("object {name}: {source}. What is before it can still be restored: move it and all later ones away")]
+    #[error("object {name}: {source}. Earlier objects can still be restored: move it and all later ones away")]
     Object {
         /// Its name.
         name: String,
@@ -70,7 +70,7 @@ pub enum BackupError {
         source: OpenError,
     },
     /// A chunk can't be sealed.
-    #[error("a chunk of a backup can't be sealed")]
+    #[error("cannot encrypt a chunk of the backup")]
     Seal(#[from] SealError),
     /// The key of what is kept for a moment.
     #[error("backup: the key of the working files")]
@@ -108,7 +108,7 @@ pub enum BackupError {
     },
     /// A moment that an earlier restore undid.
     #[error(
-        "revision {wanted} was undone by an earlier restore, which went back to {cut} and on at {at}: choose one of these"
+        "revision {wanted} was undone by an earlier restore, which went back to {cut} and resumed at {at}: choose one of these"
     )]
     Undone {
         /// What was asked for.
@@ -119,7 +119,7 @@ pub enum BackupError {
         at: Revision,
     },
     /// No object of the backup ends with the state of a node.
-    #[error("the backup was broken off before its first end: run `zyflow backup create` again, it goes on from there")]
+    #[error("the first backup was interrupted: run `zyflow backup create` again to complete it")]
     Unsettled,
     /// The old cluster's name.
     #[error(
@@ -136,7 +136,7 @@ pub enum BackupError {
         expected: String,
     },
     /// Revisions are used up.
-    #[error("the backup ends at revision {0}: there is no room for another million")]
+    #[error("the backup ends at revision {0}, too close to the highest possible revision")]
     RevisionsUsedUp(Revision),
     /// The new data folder.
     #[error(transparent)]

@@ -124,11 +124,11 @@ impl<'a, R: Read> Reader<'a, R> {
         let bytes = reader.items.take_bytes()?;
         let contents: Contents = match postcard::take_from_bytes(&bytes) {
             Ok((contents, [])) => contents,
-            Ok(_) | Err(_) => return Err(reader.damaged("what it says of itself is malformed")),
+            Ok(_) | Err(_) => return Err(reader.damaged("its metadata is malformed")),
         };
         let header = reader.header();
         if contents.header != header.encode() || contents.digest.is_some() != header.is_settled {
-            return Err(reader.damaged("its header isn't the one that was sealed"));
+            return Err(reader.damaged("its header was altered"));
         }
         Ok((reader, contents))
     }
@@ -152,7 +152,7 @@ impl<'a, R: Read> Reader<'a, R> {
                 let Source { name, frames, .. } = &mut self.items.source;
                 let extra = frames.next_chunk().map_err(BackupError::object(name))?;
                 if !is_over || extra.is_some() {
-                    return Err(self.damaged("it goes on after its end"));
+                    return Err(self.damaged("it has trailing data"));
                 }
                 Ok(None)
             }

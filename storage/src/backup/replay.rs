@@ -309,11 +309,11 @@ impl Replay {
         };
         let Some(fact) = row.fact.clone() else { return Ok(()) };
         let event = Event { id: given.version, record: given.id, fact };
-        let made = evolve(event, stored.as_ref()).map_err(|_| "tells of what can't have happened")?;
+        let made = evolve(event, stored.as_ref()).map_err(|_| "has an impossible event")?;
         let stored = &row.stored;
         let is_same = (made.kind, made.parent) == (stored.kind, stored.parent)
             && is_left_of((made.record.as_ref(), &made.order), (stored.record.as_ref(), &stored.order));
-        if is_same { Ok(()) } else { Err("is not what its event makes of the version before it") }
+        if is_same { Ok(()) } else { Err("doesn't match its event") }
     }
 }
 

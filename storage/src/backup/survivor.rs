@@ -47,7 +47,7 @@ pub enum SurvivorError {
     #[error("the node never was a member of a cluster: choose another one, or restore a backup")]
     Empty,
     /// The copy can't be made.
-    #[error("it can't be copied; this needs the right to read it, and as much room in TMPDIR as it takes")]
+    #[error("it can't be copied; this needs read permission, and enough space in TMPDIR")]
     Copy(#[source] io::Error),
     /// An entry doesn't open.
     #[error("entry {index} of the log can't be opened")]

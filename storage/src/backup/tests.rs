@@ -171,7 +171,9 @@ fn what_was_undone_is_refused_by_name_and_the_cluster_goes_on() {
         node.tables().refuse_undone(Revision(seen)).unwrap();
     }
     for seen in [cut.0 + 1, restored.revision.0 - 2] {
-        assert!(node.tables().refuse_undone(Revision(seen)).unwrap_err().to_string().contains("go on from revision"));
+        assert!(
+            node.tables().refuse_undone(Revision(seen)).unwrap_err().to_string().contains("continue from revision")
+        );
     }
     // Nobody's time lies in between.
     assert_eq!(node.tables().revision_at(ClusterTime(9_400)).unwrap(), cut);
@@ -276,14 +278,14 @@ fn objects_that_are_swapped_missing_repeated_or_another_backups_are_found() {
     refused(&whole).unwrap();
     let mut swapped = whole.clone();
     (swapped[1].1, swapped[2].1) = (swapped[2].1, swapped[1].1);
-    assert!(refused(&swapped).unwrap_err().contains("it has the number of another one"));
+    assert!(refused(&swapped).unwrap_err().contains("its number doesn't match its name"));
     let mut missing = whole.clone();
     missing.remove(2);
     assert!(refused(&missing).unwrap_err().contains("its number isn't the next one"));
-    assert!(refused(&whole[1..]).unwrap_err().contains("nothing is there before it"));
+    assert!(refused(&whole[1..]).unwrap_err().contains("the object before it is missing"));
     let mut repeated = whole.clone();
     repeated[2].1 = repeated[1].1;
-    assert!(refused(&repeated).unwrap_err().contains("it has the number of another one"));
+    assert!(refused(&repeated).unwrap_err().contains("its number doesn't match its name"));
     // The same cut, made anew: it has another id, and so another hash.
     let mut other = Backed { after: None, ..backed };
     std::fs::remove_dir_all(other.dir.path()).unwrap();
@@ -313,7 +315,7 @@ fn a_header_that_was_changed_with_its_checksum_is_found_with_the_key() {
     std::fs::write(&path, &bad).unwrap();
     Archive::open(backed.dir.path()).unwrap();
     let error = backed.verify().unwrap_err().to_string();
-    assert!(error.contains("its header isn't the one that was sealed"), "{error}");
+    assert!(error.contains("its header was altered"), "{error}");
 }
 
 #[test]
@@ -383,7 +385,7 @@ fn replaying_finds_versions_that_are_not_what_their_events_make() {
         }
         Some(TravellingVersion { body: crate::tables::Body::of_row(&row), ..version })
     });
-    assert!(changed.unwrap_err().contains("is not what its event makes of the version before it"));
+    assert!(changed.unwrap_err().contains("doesn't match its event"));
 }
 
 #[test]

@@ -98,7 +98,7 @@ fn read(path: &PathBuf) -> Result<(u32, Result<Identity, &'static str>), LogErro
 fn identity<'a>(mut lines: impl Iterator<Item = &'a str>) -> Result<Identity, &'static str> {
     let lineage = field(lines.next(), "lineage ").and_then(unhex).ok_or("it has no lineage")?;
     let node = field(lines.next(), "node ").and_then(|value| value.parse().ok()).ok_or("it has no node")?;
-    if lines.next().is_some() { Err("it goes on after the node") } else { Ok(Identity { lineage, node }) }
+    if lines.next().is_some() { Err("it has trailing data") } else { Ok(Identity { lineage, node }) }
 }
 
 fn field<'a>(line: Option<&'a str>, name: &str) -> Option<&'a str> {

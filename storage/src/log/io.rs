@@ -74,7 +74,8 @@ impl LogIo for RocksIo {
 
 /// The bytes free for this program on a folder's file system.
 pub(crate) fn free_bytes(dir: &Path) -> Result<u64, LogError> {
-    let stat = rustix::fs::statvfs(dir).map_err(|error| LogError::file("look for free space in", dir)(error.into()))?;
+    let stat =
+        rustix::fs::statvfs(dir).map_err(|error| LogError::file("check the free space in", dir)(error.into()))?;
     Ok(stat.f_bavail.saturating_mul(stat.f_frsize))
 }
 

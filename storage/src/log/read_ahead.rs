@@ -1,7 +1,7 @@
 //! Keeps the part of the WAL file that is written next in the page cache.
 //!
 //! A recycled file is written over, and most batches end within a page. If the system has evicted that page, the write waits until it has been read from
-//! the disk: a read for each sync (docs/figures.md#bounds). `RocksDB` doesn't say where it writes, so the place is estimated. A wrong estimate or an
+//! the disk: a read for each sync. `RocksDB` doesn't say where it writes, so the place is estimated. A wrong estimate or an
 //! error here only costs those reads.
 
 use std::fs::File;

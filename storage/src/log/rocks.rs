@@ -98,7 +98,7 @@ pub(crate) fn open(dir: &Path, write_buffer_bytes: usize) -> Result<DB, LogError
 /// Opens the database without changing anything, as `open` would find it.
 pub(crate) fn open_to_look(dir: &Path, write_buffer_bytes: usize) -> Result<DB, LogError> {
     DB::open_for_read_only(&options(write_buffer_bytes, DBRecoveryMode::PointInTime), dir, false)
-        .map_err(LogError::database("look at the database of the log"))
+        .map_err(LogError::database("inspect the database of the log"))
 }
 
 /// A write that reaches the WAL in the page cache; `flush_wal(true)` takes it to the disk.

@@ -292,7 +292,7 @@ impl Job {
             Self::Append { done, .. } => done.io_completed(outcome.as_ref().map_err(to_io).copied()),
             Self::Vote { done, .. } | Self::Truncate { done, .. } | Self::Purge { done, .. } => {
                 if done.send(outcome.clone()).is_err() {
-                    tracing::debug!("nobody waits for a log operation any more");
+                    tracing::debug!("the caller of a log operation is gone");
                 }
             }
             Self::Committed { .. } => {}

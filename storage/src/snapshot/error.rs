@@ -60,7 +60,7 @@ pub enum SnapshotError {
         source: OpenError,
     },
     /// A chunk can't be sealed.
-    #[error("a chunk of a snapshot can't be sealed")]
+    #[error("cannot encrypt a chunk of the snapshot")]
     Seal(#[from] SealError),
     /// No randomness for its id.
     #[error("snapshot: the operating system gives no random bytes: {0}")]

@@ -236,7 +236,7 @@ impl Source<'_> {
     fn read_raw(&mut self, out: &mut [u8]) -> Result<(), SnapshotError> {
         self.file.read_exact(out).map_err(|error| {
             if error.kind() == std::io::ErrorKind::UnexpectedEof {
-                self.damaged("it is cut short")
+                self.damaged("it is truncated")
             } else {
                 SnapshotError::file("read", &self.path)(error)
             }
@@ -273,7 +273,7 @@ impl<'a> Reader<'a> {
         let (magic, rest) = prefix.split_at(MAGIC.len());
         let (format, id) = rest.split_at(2);
         if magic != MAGIC {
-            return Err(source.damaged("it doesn't begin as one"));
+            return Err(source.damaged("its header is wrong"));
         }
         let found = u16::from_be_bytes(format.try_into().expect("invariant: split at two bytes"));
         match found {
@@ -327,7 +327,7 @@ impl<'a> Reader<'a> {
             return Err(self.damaged("it holds fewer or more items than it says"));
         }
         if !self.items.is_over() {
-            return Err(self.damaged("it goes on after its end"));
+            return Err(self.damaged("it has trailing data"));
         }
         let source = &mut self.items.source;
         let expected = *source.hasher.finalize().as_bytes();

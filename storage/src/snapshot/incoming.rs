@@ -76,7 +76,10 @@ impl SnapshotStore {
         let file = options.open(&path).map_err(failed("create"))?;
         let (written, hasher) = hash(&file, from).map_err(failed("read"))?;
         if written < from {
-            return Err(SnapshotError::damaged(&path, format!("it can't go on at {from}: {written} bytes are here")));
+            return Err(SnapshotError::damaged(
+                &path,
+                format!("cannot resume at {from}: {written} bytes were received"),
+            ));
         }
         file.set_len(from).map_err(failed("cut"))?;
         let mut file = file;

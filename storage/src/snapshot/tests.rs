@@ -186,7 +186,7 @@ fn chunks_that_change_places_are_found_even_with_a_right_checksum() {
     mixed[1] = part(&two, 1);
     for (what, parts) in [("swapped", swapped), ("dropped", dropped), ("repeated", repeated), ("mixed", mixed)] {
         let error = outcome(parts).unwrap_err();
-        assert!(error.contains("a chunk is of another place or another snapshot"), "{what}: {error}");
+        assert!(error.contains("a chunk is out of place, or from another snapshot"), "{what}: {error}");
     }
     let mut cut = all(&one);
     cut.pop();
@@ -261,7 +261,7 @@ fn what_has_arrived_of_a_snapshot_stays_for_the_transfer_to_go_on_with() {
     assert_eq!(arrived("one"), Arrived { bytes: 1000, hash: hash(&bytes[..1000]) });
     assert_eq!(arrived("another").bytes, 0);
     let error = snapshots.receive("one", 1001).unwrap_err();
-    assert!(error.to_string().contains("1000 bytes are here"), "{error}");
+    assert!(error.to_string().contains("1000 bytes were received"), "{error}");
     // The sender has other bytes there than have arrived: it goes on from before them.
     let mut incoming = snapshots.receive("one", 600).unwrap();
     assert_eq!(incoming.written(), 600);

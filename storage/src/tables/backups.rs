@@ -135,7 +135,7 @@ impl<'a> Standing<'a> {
         if let Some(newest) = self.newest.get(&id) {
             return Ok(*newest == version);
         }
-        let failed = || TablesError::sqlite("look for what stood at the horizon");
+        let failed = || TablesError::sqlite("read the state at the oldest revision");
         let missing = || TablesError::damaged(format!("version {version} of {id} belongs to no record"));
         let (key, last) = (to_sql(id.to_u64()), last_of(self.oldest));
         let mut head = self.connection.prepare_cached(HEAD).map_err(failed())?;

@@ -1,5 +1,4 @@
-//! Statements that write many rows at once. SQLite then opens its cursors once for all of them, and finds each row from the one before it
-//! (docs/figures.md#bulk).
+//! Statements that write many rows at once. SQLite then opens its cursors once for all of them, and finds each row from the one before it.
 //!
 //! They say `OR FAIL`: to be able to undo a statement of several rows, SQLite would copy every page before it changes it, which costs what is gained.
 //! So one that fails leaves some of its rows, and its transaction must not be committed.

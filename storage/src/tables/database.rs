@@ -68,7 +68,7 @@ pub(crate) fn open(config: &TablesConfig, key: &Arc<LocalKey>) -> Result<Databas
         Ok(database) => Ok(database),
         Err(error) if error.is_damage() => {
             let reason = error_chain(&error);
-            tracing::warn!(reason, "the tables can't be believed, they are built anew from snapshot and log");
+            tracing::warn!(reason, "the tables are inconsistent; rebuilding them from snapshot and log");
             let database = begin(config, key, generation + 1, Some(reason))?;
             remove_others(dir, Some(generation + 1))?;
             Ok(database)
@@ -201,7 +201,7 @@ fn refuse_marked(dir: &Path) -> Result<(), TablesError> {
 fn check(connection: &Connection) -> Result<(), TablesError> {
     let was_in_use = connection
         .query_row("SELECT count(*) FROM sqlite_schema WHERE name = 'meta'", [], |row| row.get::<_, i64>(0))
-        .map_err(TablesError::sqlite("look at the database"))?
+        .map_err(TablesError::sqlite("inspect the database"))?
         == 0
         || get_meta(connection, meta::IN_USE)?.is_some();
     if !was_in_use {

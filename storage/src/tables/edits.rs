@@ -1,4 +1,4 @@
-//! Tells the checkouts of a project that an entry may change its files, and leaves those of other projects asleep (docs/figures.md#bulk).
+//! Tells the checkouts of a project that an entry may change its files, and leaves those of other projects asleep.
 //!
 //! It is only a hint to look at once: checkouts look at every revision a little later. Where the project isn't found cheaply, all are told.
 

@@ -106,8 +106,8 @@ pub enum TablesError {
     },
     /// The revision that is asked for was undone by a restore from a backup.
     #[error(
-        "revision {revision} was undone: the cluster was restored from a backup, to the state at revision {cut}; look at the \
-         state, then go on from revision {at}"
+        "revision {revision} was undone: the cluster was restored from a backup, to the state at revision {cut}; \
+         read the state again, then continue from revision {at}"
     )]
     Undone {
         /// What was asked for.
@@ -119,7 +119,7 @@ pub enum TablesError {
     },
     /// The time that is asked for is before everything that is kept.
     #[error(
-        "nothing is kept of that time ({} ms since 1970): the oldest is revision {revision}, of {} ms", .time.0, .first.0
+        "there is no history of that time ({} ms since 1970): the oldest is revision {revision}, of {} ms", .time.0, .first.0
     )]
     BeforeFirst {
         /// What was asked for.

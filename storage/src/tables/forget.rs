@@ -102,7 +102,7 @@ impl Masks {
 pub(crate) fn load(connection: &Connection, codec: &Codec) -> Result<Vec<Forgetting>, TablesError> {
     let Some(sealed) = get_meta(connection, meta::FORGETTING)? else { return Ok(Vec::new()) };
     let plain = codec.open_forgetting(&sealed)?;
-    let malformed = || TablesError::damaged("what is to be forgotten is malformed");
+    let malformed = || TablesError::damaged("the list of texts to redact is malformed");
     let (format, body) = plain.split_first_chunk::<2>().ok_or_else(malformed)?;
     if u16::from_be_bytes(*format) != FORMAT {
         return Err(malformed());
@@ -256,7 +256,7 @@ impl Rewriting {
             connection.execute_batch("PRAGMA secure_delete = OFF").map_err(failed())?;
             // The pages before lie in the WAL still.
             checkpoint_all_at_once(connection)?;
-            tracing::info!(texts = self.wanted.len(), "the tables have forgotten what they were told to");
+            tracing::info!(texts = self.wanted.len(), "redaction of the tables is complete");
         }
         Ok(())
     }

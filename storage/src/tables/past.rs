@@ -187,7 +187,7 @@ impl Shared {
         (first, last): (Revision, Revision),
         rows_max: usize,
     ) -> Result<Vec<Arc<Row>>, TablesError> {
-        let failed = || TablesError::sqlite("read what happened");
+        let failed = || TablesError::sqlite("read events");
         let limit = i64::try_from(rows_max).unwrap_or(i64::MAX);
         let mut statement = connection.prepare_cached(query).map_err(failed())?;
         let raw = |row: &rusqlite::Row<'_>| Ok((read::raw_version(row)?, row.get::<_, i64>(3)?));

@@ -50,7 +50,7 @@ impl Purge {
 
     /// Deletes some; gives the records that are gone with it.
     pub(crate) fn step(&mut self, connection: &mut Connection) -> Result<Vec<RecordId>, TablesError> {
-        let failed = || TablesError::sqlite("delete what the history lets go of");
+        let failed = || TablesError::sqlite("delete compacted history");
         let last = last_of(self.horizon);
         let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate).map_err(failed())?;
         let mut gone = Vec::new();
@@ -78,7 +78,7 @@ impl Purge {
         transaction.commit().map_err(failed())?;
         self.purged = purged;
         if !self.is_due() {
-            tracing::info!(horizon = self.horizon.0, "deleted what the history lets go of");
+            tracing::info!(horizon = self.horizon.0, "deleted compacted history");
         }
         Ok(gone)
     }

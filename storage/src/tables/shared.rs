@@ -154,7 +154,7 @@ impl Shared {
         });
         if is_first {
             let reason = error_chain(&*error);
-            tracing::error!(reason, "the tables failed, this node can't go on with them");
+            tracing::error!(reason, "the tables failed, so this node has to stop");
             if error.is_damage() {
                 mark_damaged(&self.config.dir, &reason);
             }

@@ -81,7 +81,7 @@ pub(super) fn give_versions<E: From<TablesError>>(
     (after, last): (i64, i64),
     mut give: impl FnMut(&TravellingVersion) -> Result<(), E>,
 ) -> Result<(), E> {
-    let failed = || TablesError::sqlite("read versions that travel");
+    let failed = || TablesError::sqlite("read versions for a snapshot");
     let mut statement = connection.prepare(VERSIONS).map_err(failed())?;
     let mut rows = statement.query((after, last)).map_err(failed())?;
     while let Some(row) = rows.next().map_err(failed())? {

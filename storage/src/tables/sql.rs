@@ -122,21 +122,19 @@ pub enum SqlError {
     #[error("{0}")]
     Wrong(String),
     /// It took too long.
-    #[error("the script took longer than it may: ask for less, or allow more time")]
+    #[error("the script timed out: select less, or allow more time with --timeout")]
     OverTime,
     /// It took too much memory.
-    #[error(
-        "the node's memory grew by more than a script may take: sort, join or select less, or wait until nothing else runs"
-    )]
+    #[error("the script exceeded its memory limit: sort, join or select less, or wait until nothing else runs")]
     TooMuchMemory,
     /// Its tables are too large.
-    #[error("the tables that the script reads are larger than may be read at once: read fewer of them")]
+    #[error("the tables that the script reads exceed the size limit: read fewer of them")]
     TooMuchToRead,
     /// Its answer is too large.
-    #[error("the answer is larger than may be sent: select fewer columns or rows")]
+    #[error("the result is too large: select fewer columns or rows")]
     TooMuchToAnswer,
     /// Whoever asked wants no more rows.
-    #[error("nobody takes the rows any more")]
+    #[error("the caller stopped reading")]
     Ended,
     /// The database in memory failed.
     #[error("the database in memory failed")]
@@ -276,7 +274,7 @@ fn each_statement(
             return Err(SqlError::Refused(format!("a script has at most {STATEMENTS_MAX} statements")));
         }
         if statement.parameter_count() > 0 {
-            return Err(SqlError::Refused("a script has no parameters: write the values into it".to_owned()));
+            return Err(SqlError::Refused("parameters are not supported: write the values into the script".to_owned()));
         }
         then(&mut statement)?;
     }

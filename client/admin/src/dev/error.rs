@@ -52,7 +52,7 @@ pub enum DevError {
         problem: String,
     },
     /// No certificates.
-    #[error("the certificates can't be made: {said}")]
+    #[error("cannot create the certificates: {said}")]
     Certificates {
         /// What the script said.
         said: String,
@@ -119,7 +119,7 @@ pub enum DevError {
         dir: PathBuf,
     },
     /// A node's data folder can't be made.
-    #[error("the data folder of node {id} can't be made: {} ended with {status}: {said}", program.display())]
+    #[error("cannot create the data folder of node {id}: {} ended with {status}: {said}", program.display())]
     Data {
         /// Which.
         id: u64,

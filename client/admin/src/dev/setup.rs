@@ -217,7 +217,7 @@ pub(super) async fn initialize(cluster: &DevCluster) -> Result<(), DevError> {
     };
     let request = v1::InitializeRequest { members: layout.node_ids().filter_map(member).collect() };
     let call = |mut admin: AdminClient<_>| async move { admin.initialize(request).await };
-    client.admin(0, CALL_DEADLINE, call).await.map_err(setting_up("make a cluster of the nodes"))?;
+    client.admin(0, CALL_DEADLINE, call).await.map_err(setting_up("initialize the cluster"))?;
     Ok(())
 }
 

@@ -48,7 +48,7 @@ pub(super) fn read(path: &Path) -> Result<Source, ImportError> {
                 let path = format!("{folder}/{part}/{name}");
                 source.files.push(File { path, text: Some(text), ..File::default() });
             } else {
-                let why = "no front matter with `id`, `title` and `status` makes it a task";
+                let why = "it has no front matter with `id`, `title` and `status`";
                 source.notes.push(format!("{} was left out, because {why}", file.display()));
             }
         }

@@ -64,7 +64,7 @@ pub(super) fn read(path: &Path, text: &str) -> Result<(Vec<Task>, Vec<String>), 
             if error.is_eof() {
                 return refused("it ends early".to_owned());
             }
-            refused(format!("it is no issue, or one of a later version of beads: {error}"))
+            refused(format!("it is not an issue, or is from a later version of beads: {error}"))
         };
         let record: serde_json::Value = serde_json::from_str(line).map_err(failed)?;
         if let Some(kind) = record["_type"].as_str().filter(|kind| *kind != "issue") {
@@ -285,7 +285,7 @@ mod tests {
         ];
         assert_eq!(notes, told);
         let error = read(Path::new("a"), r#"{"id":"bd-1","title":"Rank","priority":"P1"}"#).unwrap_err().to_string();
-        assert!(error.contains("line 1: it is no issue, or one of a later version"), "{error}");
+        assert!(error.contains("line 1: it is not an issue, or is from a later version"), "{error}");
     }
 
     #[test]

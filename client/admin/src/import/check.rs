@@ -65,7 +65,9 @@ fn day(text: &str) -> Result<String, String> {
     let in_words = ["%b %d, %Y", "%B %d, %Y"].into_iter().map(|format| Date::strptime(format, text));
     // A year of two digits may as well be a day.
     let found = in_digits.chain(in_words).flatten().find(|date| date.year() >= 1_000);
-    found.map(|date| date.to_string()).ok_or_else(|| format!("the due date {text:?} is no day: write it as YYYY-MM-DD"))
+    found
+        .map(|date| date.to_string())
+        .ok_or_else(|| format!("the due date {text:?} is invalid: write it as YYYY-MM-DD"))
 }
 
 fn cut(text: &mut String, what: &str, bytes: usize, tell: &mut impl FnMut(String)) {

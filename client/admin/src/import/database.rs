@@ -250,7 +250,7 @@ impl Found {
     fn list(&self, column: &str) -> Result<BTreeSet<String>, String> {
         let Some(text) = self.some(column) else { return Ok(BTreeSet::new()) };
         let values: Option<Vec<serde_json::Value>> =
-            serde_json::from_str(&text).map_err(|_| format!("its `{column}` is no list in JSON: correct it"))?;
+            serde_json::from_str(&text).map_err(|_| format!("its `{column}` is not a JSON array: correct it"))?;
         let word = |value: serde_json::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
         Ok(values.into_iter().flatten().map(word).filter(|word| !word.is_empty()).collect())
     }
@@ -372,7 +372,7 @@ mod tests {
             ("UPDATE tasks SET status = 'paused'", "task 1: its status \"paused\" is unknown"),
             ("UPDATE tasks SET priority = 'urgent'", "task 1: its priority \"urgent\" is unknown"),
             ("UPDATE tasks SET title = CAST(x'636166e9' AS TEXT)", "task 1: its `title` isn't UTF-8"),
-            ("UPDATE tasks SET tags = '[\"a'", "task 1: its `tags` is no list"),
+            ("UPDATE tasks SET tags = '[\"a'", "task 1: its `tags` is not a JSON array"),
             ("UPDATE tasks SET due_date = 'next tuesday'", "task 1: the due date \"next tuesday\" is no day"),
             ("CREATE TABLE changes AS SELECT 'a' AS id, 'frozen' AS status", "change a: its status \"frozen\""),
         ] {

@@ -28,7 +28,7 @@ const CHECKSUM_BYTES: usize = 32;
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
     /// Cut off or changed.
-    #[error("the checksum doesn't fit: the file is damaged")]
+    #[error("checksum mismatch: the file is damaged")]
     Damaged,
     /// Of another version.
     #[error("format version {found}, and this program knows {OLDEST_VERSION} to {VERSION}")]
@@ -40,7 +40,7 @@ pub enum FormatError {
     #[error("malformed: {0}")]
     Malformed(String),
     /// The seal doesn't open or close.
-    #[error("the seal doesn't hold")]
+    #[error("decryption failed")]
     Seal(#[source] SealError),
 }
 
@@ -107,8 +107,7 @@ struct Interner<'a> {
     blocks: Vec<Block>,
     /// The text first: it is what tells blocks apart.
     index: BTreeMap<(&'a str, &'a str, &'a str, u8), u32>,
-    /// The index after the one that was given last. Versions of a file share long runs of lines, so most blocks are found there without a search
-    /// (docs/figures.md#history-cost).
+    /// The index after the one that was given last. Versions of a file share long runs of lines, so most blocks are found there without a search.
     expected: u32,
 }
 
@@ -169,7 +168,7 @@ pub(super) fn decode(bytes: &[u8], seal: &dyn StateSeal, context: &[u8]) -> Resu
         let mut blocks = Vec::with_capacity(text.entries.len());
         for (index, id) in text.entries {
             let block = usize::try_from(index).ok().and_then(|index| stored.blocks.get(index));
-            let block = block.ok_or_else(|| FormatError::Malformed(format!("block {index} isn't there")))?.clone();
+            let block = block.ok_or_else(|| FormatError::Malformed(format!("block {index} is missing")))?.clone();
             blocks.push(Known { id, block });
         }
         let by = text.by.into();

@@ -57,7 +57,7 @@ pub enum StoreError {
         source: FormatError,
     },
     /// The database of records couldn't be read or written.
-    #[error("state of the checkout, {file}: {source}; where that doesn't end, remove the checkout and add it again")]
+    #[error("state of the checkout, {file}: {source}; if this persists, remove the checkout and add it again")]
     Database {
         /// The database.
         file: PathBuf,

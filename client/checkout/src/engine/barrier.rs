@@ -1,5 +1,5 @@
 //! A barrier with a timeout for the checkouts of one process, which hear of an edit at the same moment. Much of what each does about it comes after its
-//! file has the new text: syncs of folders, the record, the echo. That waits until the others have their text too (docs/figures.md#bounds).
+//! file has the new text: syncs of folders, the record, the echo. That waits until the others have their text too.
 //!
 //! To the rules this is a slow disk. A crash meanwhile finds the intent, as at any other moment of a write.
 

@@ -41,9 +41,9 @@ impl<C: Cluster> Checkout<C> {
                 pause = Backoff::new(PAUSE_FIRST, PAUSE_MAX);
             }
             if reason != told {
-                tracing::error!(checkout = %self.config.root.display(), reason, "a checkout stopped; it begins anew after a pause");
+                tracing::error!(checkout = %self.config.root.display(), reason, "a checkout stopped and will restart");
             }
-            let stopped = format!("stopped, and tried again every few seconds: {reason}");
+            let stopped = format!("stopped, retrying every few seconds: {reason}");
             self.status.send_modify(|status| status.stopped = Some(stopped));
             told = reason;
             tokio::select! {
@@ -74,6 +74,6 @@ impl Handle {
         let status = self.status();
         // On a busy machine the status may be older than the request, and whatever paused the checkout then may be over.
         let reason = status.stopped.or(status.paused.filter(|_| status.asked >= number));
-        Err(reason.unwrap_or_else(|| "it is still being looked at".to_owned()))
+        Err(reason.unwrap_or_else(|| "it is still being scanned".to_owned()))
     }
 }

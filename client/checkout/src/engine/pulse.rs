@@ -26,10 +26,7 @@ impl Pulse {
 
     pub(super) fn why_stuck(&self) -> Option<String> {
         let waited = self.since().map(|since| since.elapsed()).filter(|waited| *waited >= STUCK_AFTER)?;
-        Some(format!(
-            "waiting for its disk or network drive for {} s; it goes on by itself when that answers",
-            waited.as_secs()
-        ))
+        Some(format!("waiting for its disk or network drive for {} s; sync resumes when it responds", waited.as_secs()))
     }
 
     fn since(&self) -> MutexGuard<'_, Option<Instant>> {

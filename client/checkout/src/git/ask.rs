@@ -134,7 +134,7 @@ impl Asker {
         }
         let answer = self.run(args, input);
         if let Err(error) = &answer {
-            tracing::warn!(root = %self.root.display(), %error, "git gives no answer; it isn't asked for a while");
+            tracing::warn!(root = %self.root.display(), %error, "git is not responding; backing off");
             self.given_up = Some((Instant::now() + GIVEN_UP, error.clone()));
         }
         answer

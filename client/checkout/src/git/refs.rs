@@ -159,9 +159,9 @@ impl Git {
         let mut under_way = text.lines().map(|line| !line.ends_with(" missing"));
         let (is_picking, is_reverting) = (under_way.next() == Some(true), under_way.next() == Some(true));
         Ok(if is_picking {
-            Some("a cherry-pick is under way")
+            Some("a cherry-pick is in progress")
         } else {
-            is_reverting.then_some("a revert is under way")
+            is_reverting.then_some("a revert is in progress")
         })
     }
 
@@ -204,9 +204,7 @@ pub fn reason_to_pause(bound: Option<&str>, branch: &Branch, failure: Option<&Gi
         Branch::Detached => Some(format!("HEAD is detached, and the checkout is bound to {bound}")),
         Branch::Unknown => {
             let reason = failure.map_or_else(|| "HEAD can't be read".to_owned(), ToString::to_string);
-            Some(format!(
-                "it can't be told whether branch {bound} is checked out, to which the checkout is bound: {reason}"
-            ))
+            Some(format!("cannot determine whether the bound branch {bound} is checked out: {reason}"))
         }
     }
 }

@@ -59,7 +59,7 @@ pub(crate) fn changed_at(metadata: &fs::Metadata) -> (u64, (i64, i64)) {
 #[cfg_attr(target_os = "linux", expect(clippy::useless_conversion, reason = "a mode has 16 bits elsewhere"))]
 pub(crate) fn inherit(folder: &Dir, new: impl AsFd, mask: u32) -> io::Result<()> {
     let (habits, made) = (fstat(folder)?, fstat(&new)?);
-    let not_given = |error| tracing::debug!(%error, "a new file keeps the owner or the mode that it was made with");
+    let not_given = |error| tracing::debug!(%error, "cannot set the owner or mode of a new file");
     if (made.st_uid, made.st_gid) != (habits.st_uid, habits.st_gid) {
         let owner = (Some(Uid::from_raw(habits.st_uid)), Some(Gid::from_raw(habits.st_gid)));
         fchown(&new, owner.0, owner.1).unwrap_or_else(not_given);
@@ -83,7 +83,7 @@ fn mode(bits: u32) -> Mode {
 /// Gives a new file the owner, the attributes and the mode of the one that it is going to replace.
 pub(crate) fn become_like(new: &File, old: &File, metadata: &Metadata) -> Result<(), WriteError> {
     let failed = |action| move |source: io::Error| WriteError::Io { action, source };
-    let made = new.metadata().map_err(failed("look at a temporary file"))?;
+    let made = new.metadata().map_err(failed("inspect a temporary file"))?;
     let (uid, gid) = (metadata.uid(), metadata.gid());
     if (made.uid(), made.gid()) != (uid, gid) {
         let given = fchown(new, Some(Uid::from_raw(uid)), Some(Gid::from_raw(gid)));
@@ -177,7 +177,7 @@ pub(crate) fn has_own_group(command: &mut Command) {
 pub(crate) fn end_with_descendants(process: u32) {
     let group = i32::try_from(process).ok().and_then(Pid::from_raw);
     let ended = group.map(|group| kill_process_group(group, Signal::KILL));
-    tracing::debug!(?ended, "a program was ended that gave no answer");
+    tracing::debug!(?ended, "killed an unresponsive program");
 }
 
 /// The name of a file system that changes without telling the kernel here.

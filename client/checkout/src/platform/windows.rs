@@ -105,7 +105,7 @@ pub(crate) fn has_own_group(command: &mut Command) {
 /// Ends the program whose process has this number, and all that it has started.
 pub(crate) fn end_with_descendants(process: u32) {
     let ended = Command::new("taskkill").args(["/T", "/F", "/PID", &process.to_string()]).output();
-    tracing::debug!(?ended, "a program was ended that gave no answer");
+    tracing::debug!(?ended, "killed an unresponsive program");
 }
 
 /// The name of a file system that changes without telling the system here: a share of another machine.

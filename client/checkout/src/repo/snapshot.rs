@@ -112,8 +112,10 @@ impl Tree {
     /// Fails while the files may not be those of the branch.
     pub(super) fn check_settled(&self) -> Result<()> {
         let has_moved = std::fs::read_to_string(self.place.dir.join("HEAD"))? != self.head;
+        // Before its first commit, a new repository looks like a clone in progress.
         let reason = Git::new(self.place.clone(), &self.root)
             .operation()
+            .filter(|_| !self.commit.is_empty())
             .or_else(|| has_moved.then_some("git is switching branches"));
         reason.map_or(Ok(()), |reason| Err(super::Error::Waiting(format!("its report is frozen: {reason}"))))
     }

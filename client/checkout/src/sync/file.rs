@@ -34,8 +34,8 @@ use crate::text::KnownText;
 #[cfg(test)]
 mod tests;
 
-const ENDLESS: &str = "a program here, such as a formatter, changes back whatever is written into this file, again and again: give it the same \
-                       settings in all checkouts, then save the file or run `zyflow checkout rescan`";
+const ENDLESS: &str = "a local program, such as a formatter, keeps reverting updates to this file: give it the \
+                       same settings in all checkouts, then save the file or run `zyflow checkout rescan`";
 
 /// Doublings of the pause between tries.
 const RETRY_DOUBLINGS_MAX: u32 = 5;
@@ -265,7 +265,8 @@ impl File {
 
     /// Whether it is worth a line in the status.
     pub(super) fn is_shown(&self) -> bool {
-        self.is_there || !self.record.shown.is_empty() || self.record.flight.is_some()
+        let is_stuck = matches!(&self.state, FileState::Unsynced(reason) if self.retries > 0 && reason != crate::status::WRITING_IS_OFF);
+        self.is_there || is_stuck || !self.record.shown.is_empty() || self.record.flight.is_some()
     }
 
     /// The file may have changed. One that was closed after writing and didn't shrink is looked at once; else it must be quiet.
@@ -610,7 +611,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             }
             Step::Behind { need } if applied < need => file.wait_for(need, applied, now),
             // The document is unknown here although everything up to the base is applied: another history, or a lost one.
-            Step::Behind { .. } => self.retry(path, "the cluster doesn't know this file's change".to_owned(), now),
+            Step::Behind { .. } => self.retry(path, "the cluster has no record of this file".to_owned(), now),
         }
     }
 
@@ -630,7 +631,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         let base = self.config.timing.retry;
         let Some(file) = self.files.get_mut(path) else { return };
         if file.retries == 0 {
-            tracing::warn!(path = path.as_str(), reason, "file is not in agreement; tried again");
+            tracing::warn!(path = path.as_str(), reason, "file is not in sync; retrying");
         }
         file.due = Some(now + base * 2_u32.pow(file.retries.min(RETRY_DOUBLINGS_MAX)));
         file.retries = file.retries.saturating_add(1);
@@ -647,7 +648,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             }
             Err(error) => {
                 file.is_unsaved = true;
-                self.retry(path, format!("what is agreed on could not be stored: {error}"), now);
+                self.retry(path, format!("cannot store the sync state: {error}"), now);
                 false
             }
         }

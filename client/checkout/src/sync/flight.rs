@@ -107,7 +107,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         file.record.flight = Some(Flight { request, body, text, ids, displaced });
         if let Err(error) = self.memory.save(path, &self.forgotten.storable(path, &file.record)) {
             file.record.flight = None;
-            self.retry(path, format!("what is proposed could not be stored: {error}"), now);
+            self.retry(path, format!("cannot store the pending edit: {error}"), now);
             return;
         }
         self.fly(path);
@@ -202,7 +202,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             Err(error) => return self.unanswered(cargo, error.to_string(), now),
         };
         if self.flights.offline.take().is_some() {
-            tracing::info!(root = %self.config.root.display(), "the cluster answers again");
+            tracing::info!(root = %self.config.root.display(), "the cluster is reachable again");
         }
         match cargo {
             Cargo::OpenSession => self.session_opened(&outcome, now),
@@ -232,11 +232,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             Cargo::OpenSession => self.no_session(&reason, now),
             Cargo::Point => self.point_unanswered(now),
             Cargo::Left(path) => {
-                tracing::warn!(
-                    path = path.as_str(),
-                    reason,
-                    "whether the last edit of the old folder arrived isn't known"
-                );
+                tracing::warn!(path = path.as_str(), reason, "the outcome of the old folder's last edit is unknown");
             }
         }
     }
@@ -266,7 +262,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             Outcome::Stale { revision, .. } => self.dropped(path, Some(revision), now),
             Outcome::Rejected(Reject::SessionExpired | Reject::RequestTooOld { .. }) => {
                 // Whether it happened is not known any more: the merge sees what is there and folds what is equal.
-                tracing::warn!(path = path.as_str(), "a proposal's fate is unknown; the file is merged anew");
+                tracing::warn!(path = path.as_str(), "a proposal's outcome is unknown; merging the file again");
                 self.flights.session = Session::None;
                 self.dropped(path, None, now);
             }
@@ -318,7 +314,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             None => match self.aligned(change, revision, flight.text.as_deref().unwrap_or_default()) {
                 Ok(Some(text)) => text,
                 Ok(None) => {
-                    tracing::error!(path = path.as_str(), %revision, "an accepted text is merged anew");
+                    tracing::error!(path = path.as_str(), %revision, "merging an accepted text again");
                     return self.dropped(path, Some(revision), now);
                 }
                 Err(error) => return self.retry(path, error.to_string(), now),
@@ -381,7 +377,7 @@ fn refusal(path: &FilePath, reject: &Reject) -> String {
             "its name differs from `{name}`, which is synced, only by upper and lower case: rename one of them"
         );
     }
-    reject.to_string()
+    reject.message()
 }
 
 /// The outcome itself, also where the request was answered before.

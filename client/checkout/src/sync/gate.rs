@@ -39,7 +39,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         self.find_repository(now);
         let reason = self.reason_to_keep_still();
         if reason != self.gate.reason {
-            tracing::info!(root = %self.config.root.display(), paused = reason, "checkout was paused or goes on");
+            tracing::info!(root = %self.config.root.display(), paused = reason, "checkout was paused or resumed");
         }
         let was_closed = std::mem::replace(&mut self.gate.reason, reason).is_some();
         if was_closed && self.gate.reason.is_none() {
@@ -79,7 +79,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     fn find_repository(&mut self, now: Instant) {
         if !self.host.is_same_repository(self.git.as_ref()) {
             self.git = self.host.open_repository();
-            tracing::info!(root = %self.config.root.display(), is_there = self.git.is_some(), "the repository is another one");
+            tracing::info!(root = %self.config.root.display(), is_there = self.git.is_some(), "the repository was replaced");
             self.head = Head::default();
             self.walks.read_all(now);
         }

@@ -113,7 +113,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
                 }
                 return;
             }
-            Outcome::Rejected(reject) => reject.to_string(),
+            Outcome::Rejected(reject) => reject.message(),
             Outcome::Stale { .. } | Outcome::Duplicate(_) => format!("the cluster answered {outcome:?}"),
         };
         tracing::warn!(root = %self.config.root.display(), reason, "no rollback point before a confirmed deletion");
@@ -133,8 +133,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         let is_held = self.files.marked(Mark::Gone).any(|(_, file)| file.state == FileState::DeletionHeld);
         is_held.then(|| {
             format!(
-                "the confirmed deletions wait, as no rollback point could be made before them: {reason}; mend that and \
-                 confirm them again"
+                "cannot create a rollback point before the confirmed deletions: {reason}; fix that and confirm them again"
             )
         })
     }

@@ -63,7 +63,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         if now >= since + hold {
             return false;
         }
-        file.state = FileState::Unsynced("the file is empty; that is believed after a while".to_owned());
+        file.state = FileState::Unsynced("the file is empty; waiting a few seconds before syncing it".to_owned());
         file.due_at(since + hold);
         true
     }

@@ -294,7 +294,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
                 return Err(error);
             }
             Err(ClusterError::NotKept(reason)) => {
-                tracing::debug!(%change, reason, "a past text can't be built on");
+                tracing::debug!(%change, reason, "cannot use a past version as the merge base");
                 None
             }
         };

@@ -80,7 +80,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         let is_noted = Keep::is_accounted(name, &digest);
         let noted = if is_noted { Ok(name.to_owned()) } else { self.disk.account(name, &kept.path, &digest) };
         let name = noted.unwrap_or_else(|error| {
-            tracing::warn!(%error, name, "a replaced file could not be marked as accounted for");
+            tracing::warn!(%error, name, "cannot mark a replaced file as merged");
             name.to_owned()
         });
         self.kept.insert(name, kept);
@@ -222,7 +222,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             tracing::warn!(
                 path = path.as_str(),
                 name,
-                "a replaced file of an earlier run lacks newer text; it is kept to look at"
+                "a replaced file from an earlier run lacks newer text; keeping it for inspection"
             );
             kept.stick();
             return false;
@@ -305,7 +305,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         // One with the prefix was in the middle of a swap: it holds our text, or what came out.
         let hash = name.trim_start_matches(TEMPORARY_PREFIX).split('-').next().unwrap_or_default();
         let Some(path) = self.files.paths().into_iter().find(|path| path.hash() == hash) else {
-            tracing::warn!(name, "a replaced file belongs to no file that is known; it is left alone");
+            tracing::warn!(name, "ignoring an unknown replaced file");
             return;
         };
         let known = match self.disk.look_at_kept(name) {
@@ -322,16 +322,12 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             let is_it = |path: &FilePath| path.hash() == hash && path.split().0 == folder_path;
             let path = self.files.paths().into_iter().find(is_it);
             let Some(path) = path else {
-                tracing::warn!(
-                    folder_path,
-                    name,
-                    "a temporary file belongs to no file that is known; it is left alone"
-                );
+                tracing::warn!(folder_path, name, "ignoring an unknown temporary file");
                 continue;
             };
             match self.disk.put_away(folder_path, name, &path) {
                 Ok(kept) => self.keep_file(&path, &kept, None, None, now),
-                Err(error) => tracing::warn!(%error, name, "a temporary file could not be put away"),
+                Err(error) => tracing::warn!(%error, name, "cannot move a temporary file"),
             }
         }
     }

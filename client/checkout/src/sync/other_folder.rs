@@ -39,7 +39,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         if std::mem::replace(&mut self.folder, Folder::BegunAnew) == Folder::BegunAnew {
             return Ok(());
         }
-        tracing::info!(root = %self.config.root.display(), "another folder stands where the checkout was: its files are merged anew");
+        tracing::info!(root = %self.config.root.display(), "the checkout's folder was replaced: merging its files again");
         for path in self.files.paths() {
             let Some(file) = self.files.get_mut(&path) else { continue };
             let flight = file.record.flight.take();
@@ -64,14 +64,14 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             return Some(reason.to_owned());
         }
         let is_filled = self.disk.moved_within(FILLING);
-        is_filled.then(|| "another folder was put here, and is being filled".to_owned())
+        is_filled.then(|| "the folder was replaced, and is still being filled".to_owned())
     }
 
     /// From now on this is the folder that is synced under its path.
     pub(super) fn remember_folder(&mut self) {
         let stored = self.disk.identity().and_then(|folder| self.memory.remember_folder(&folder));
         if let Err(error) = stored {
-            tracing::warn!(%error, "which folder is synced could not be stored; after a restart it may count as another one");
+            tracing::warn!(%error, "cannot store the folder's identity; after a restart it may be treated as replaced");
         }
         self.folder = Folder::Same;
     }

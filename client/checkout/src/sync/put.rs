@@ -150,7 +150,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     fn make_folder(&self, path: &FilePath) -> Result<(), WriteError> {
         for folder in self.disk.make_folder(path)? {
             if let Err(error) = self.memory.remember_made(&folder) {
-                tracing::warn!(folder = folder.path, %error, "a folder that was made for a file will stay when that goes");
+                tracing::warn!(folder = folder.path, %error, "cannot record a new folder, so it won't be removed with its file");
             }
         }
         Ok(())
@@ -165,11 +165,11 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             match removed {
                 Ok(true) => {}
                 Ok(false) => return,
-                Err(error) => return tracing::debug!(folder, %error, "an empty folder stays"),
+                Err(error) => return tracing::debug!(folder, %error, "cannot remove an empty folder"),
             }
             self.disk.forget(&self.config.root.join(folder));
             if let Err(error) = self.memory.forget_made(folder) {
-                tracing::debug!(folder, %error, "a folder that is gone is still remembered");
+                tracing::debug!(folder, %error, "cannot drop the record of a removed folder");
             }
             folder = folder.rsplit_once('/').map_or("", |(above, _)| above);
         }
@@ -177,7 +177,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
 
     pub(super) fn forget(&mut self, path: &FilePath, now: Instant) {
         if let Err(error) = self.memory.remove(path) {
-            return self.retry(path, format!("what is agreed on could not be removed: {error}"), now);
+            return self.retry(path, format!("cannot remove the sync state: {error}"), now);
         }
         if let Some(file) = self.files.get_mut(path) {
             file.record = Record::new(path.as_str());

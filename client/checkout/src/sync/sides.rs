@@ -175,7 +175,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         paths.sort_by_key(|(_, change, is_deleted)| (!is_deleted, *change));
         for (path, change, is_deleted) in paths {
             let Ok(path) = FilePath::parse(&path) else {
-                tracing::debug!(path, "change has a path that no checkout can hold");
+                tracing::debug!(path, "a task file has an invalid path");
                 continue;
             };
             if !self.project.globs.is_file(&path) {

@@ -104,7 +104,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
                 Reason::Unknown(now + ASK_AGAIN, error.to_string())
             }
         };
-        tracing::info!(path = path.as_str(), ?reason, "the file is gone and not taken for deleted");
+        tracing::info!(path = path.as_str(), ?reason, "the file is missing, but not treated as deleted");
         self.taken.reasons.insert(path.clone(), reason);
         Taker::Git
     }
@@ -170,14 +170,14 @@ impl<C: Cluster, H: Host> Rules<C, H> {
 impl std::fmt::Display for Reason {
     fn fmt(&self, out: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Stashed => out.write_str("taken away by `git stash`, and back with `git stash pop`"),
+            Self::Stashed => out.write_str("removed by `git stash`: restore it with `git stash pop`"),
             Self::Delivered => {
                 out.write_str("removed here, perhaps by `git clean`, but it has a colleague's uncommitted edits")
             }
             Self::LeftBehind => {
-                out.write_str("taken away by git when HEAD moved, and deleted by no commit of this branch")
+                out.write_str("removed by git when HEAD moved, but no commit on this branch deletes it")
             }
-            Self::Unknown(_, error) => write!(out, "gone, and git can't say whether it took it away: {error}"),
+            Self::Unknown(_, error) => write!(out, "missing, and git can't report whether it removed it: {error}"),
         }
     }
 }

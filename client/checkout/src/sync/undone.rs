@@ -33,7 +33,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         if at_cut.is_some() {
             tracing::info!(path = path.as_str(), cut = %undone.cut, "the base was undone by a restore");
         } else {
-            tracing::warn!(path = path.as_str(), cut = %undone.cut, "a restore undid the base, and the cluster has no text from before: lines of both sides stay");
+            tracing::warn!(path = path.as_str(), cut = %undone.cut, "a restore undid the merge base, and there is no earlier version: keeping the lines of both sides");
         }
         let Some(file) = self.files.get_mut(path) else { return Ok(true) };
         go_back(&mut file.record, undone, at_cut);

@@ -79,7 +79,7 @@ pub(super) async fn run(context: &Context, client: &Client, args: ModeArgs) -> R
         (_, None) => v1::WritePolicy::Off,
         (_, Some(_)) => {
             let message =
-                "--write goes with the mode both, and is clean or always: to write nothing, choose the mode mirror";
+                "--write needs the mode `both`, and takes clean or always: to write nothing, choose the mode `mirror`";
             return Err(Failure::new(Code::Usage, message));
         }
     };
@@ -93,11 +93,11 @@ pub(super) async fn run(context: &Context, client: &Client, args: ModeArgs) -> R
     if to == Mode::Mirror && matches!(args.take, Some(TakeArg::Cluster)) {
         return Err(Failure::new(
             Code::Usage,
-            "a mirror writes no file, so it can't take the cluster's text: use --take merge, or go to both",
+            "a mirror writes no file, so it can't take the cluster's text: use --take merge, or the mode `both`",
         ));
     }
     if now.replaced > 0 {
-        context.confirm(&format!("Texts that this step replaces by others: {}. Go on?", now.replaced))?;
+        context.confirm(&format!("Files that this step overwrites: {}. Continue?", now.replaced))?;
     }
     let way_back = way_back(&path, &now, to);
     if to == Mode::Observe {
@@ -162,7 +162,7 @@ fn way_back(path: &str, now: &Standing, to: Mode) -> Option<String> {
         (Mode::Mirror, _) if is_always => format!("mode {path} both --write always"),
         (Mode::Observe | Mode::Mirror | Mode::Both, _) => return None,
     };
-    Some(format!("this step gives up a setting of the checkout. To go back with it, run `zyflow checkout {command}`"))
+    Some(format!("this step discards a setting of the checkout. To restore it, run `zyflow checkout {command}`"))
 }
 
 async fn standing(context: &Context, client: &Client, path: &str, args: &ModeArgs) -> Result<Standing, Failure> {
@@ -201,9 +201,7 @@ async fn standing(context: &Context, client: &Client, path: &str, args: &ModeArg
     let files = effects(context, client, &args.path, &project, args.take.map(Into::into)).await?;
     let (waiting, replaced) = risks(&files);
     let obstacle = (waiting > 0).then(|| {
-        format!(
-            "files differ from the cluster's ({waiting}). Say which text to use, with --take merge, local or cluster"
-        )
+        format!("files differ from the cluster's ({waiting}). Choose a version with --take merge, local or cluster")
     });
     let policy = v1::WritePolicy::Unspecified;
     Ok(Standing { mode: Mode::Observe, project, keeper: None, policy, dialect: None, files, obstacle, replaced })
@@ -214,7 +212,7 @@ fn of_checkout(keeper: Keeper, checkout: v1::Checkout, files: &[v1::CheckoutFile
     let mode = if policy == v1::WritePolicy::Off { Mode::Mirror } else { Mode::Both };
     let held =
         files.iter().filter(|file| matches!(file.state(), v1::FileState::Conflict | v1::FileState::Paused)).count();
-    let held = (held > 0).then(|| format!("files wait for a decision ({held}); the list says for which"));
+    let held = (held > 0).then(|| format!("files wait for a decision ({held}); see the list"));
     let what = |file: &v1::CheckoutFile| match file.state() {
         v1::FileState::Synced => "the same in the cluster".to_owned(),
         v1::FileState::Unsynced => format!("brought up to date in mode both; now {}", file.reason),
@@ -237,7 +235,7 @@ fn report(context: &Context, now: Standing) -> Report {
         context.remark(&match (now.mode, now.replaced) {
             (Mode::Observe, 0) => "the mode is observe. The step to mirror is safe: it replaces no text".to_owned(),
             (Mode::Observe, replaced) => {
-                format!("the mode is observe. Texts that the next steps replace by others: {replaced}")
+                format!("the mode is observe. Files that the next steps overwrite: {replaced}")
             }
             (Mode::Mirror, _) => {
                 "the mode is mirror. The step to both is safe: the edits of others are merged into the files".to_owned()

@@ -48,7 +48,7 @@ impl Demo {
         let conflict = self.open_conflict().await?;
         self.wait_until_quiet().await?;
         let other = conflict["spec"].as_str().context("a conflict without the file's value")?.to_owned();
-        ensure!(!self.files[0].text()?.contains(&other), "the value that lost stands");
+        ensure!(!self.files[0].text()?.contains(&other), "the losing value was kept");
         let id = id(&conflict)?;
         let resolved = self.command.must(&["conflict", "resolve", &id, "--take", "other"]).await?;
         agree_on(&self.files, WITHIN, |text| text.contains(&other)).await?;
@@ -86,10 +86,7 @@ impl Demo {
         ensure!(rows(&again).next().is_none(), "a second sync still has something to do: {again}");
         let report = self.command.run(&["validate"]).await?;
         ensure!(report.code == 0, "{}: {}", report.errors, report.value);
-        Ok(format!(
-            "{} fields were brought together, then texts, runtime state and checkouts agree",
-            rows(&planned).count()
-        ))
+        Ok(format!("{} fields were reconciled; texts, runtime state and checkouts agree", rows(&planned).count()))
     }
 }
 

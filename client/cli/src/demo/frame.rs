@@ -75,7 +75,7 @@ pub(super) async fn agree_on(
     within: Duration,
     wanted: impl Fn(&str) -> bool,
 ) -> anyhow::Result<Duration> {
-    wait_for("all checkouts showing the same, awaited text", within, || {
+    wait_for("all checkouts showing the expected text", within, || {
         let first = files[0].text()?;
         Ok(wanted(&first) && all_hold(files, &first)?)
     })

@@ -145,7 +145,7 @@ async fn once(
     let stopping = Instant::now();
     let stopped = demo.cluster.stop().await;
     result?;
-    let ended = stopped.map(|()| "every node ended by itself".to_owned());
+    let ended = stopped.map(|()| "every node shut down cleanly".to_owned());
     frame.done("stop", stopping, ended.map_err(Into::into))?;
     frame.end()
 }

@@ -61,8 +61,8 @@ impl Demo {
 
     /// Every step.
     pub(super) async fn lead<W: Write>(&mut self, frame: &mut Frame<W>, length: Length) -> anyhow::Result<()> {
-        frame.step("files in, files out", self.bind()).await?;
-        frame.step("line ends of their own", self.use_crlf()).await?;
+        frame.step("initial sync", self.bind()).await?;
+        frame.step("line endings per checkout", self.use_crlf()).await?;
         for number in 1..=self.checkouts.len() {
             frame.step(&format!("edit in checkout {number}"), self.edit_in(number)).await?;
         }
@@ -70,10 +70,10 @@ impl Demo {
         frame.step("a new file, folders too", self.new_file()).await?;
         frame.step(&format!("{} edits, disk to disk", length.edits), self.measure(length.edits)).await?;
         frame.step("ten editors at once", self.edit_at_once(length.editors)).await?;
-        frame.step("two agents, two tasks", self.claim()).await?;
+        frame.step("two coding agents, two tasks", self.claim()).await?;
         frame.step("a conflict, and its resolution", self.disagree()).await?;
         frame.step("texts and runtime state", self.validate()).await?;
-        frame.step("back to a point, and forward", self.roll_back()).await?;
+        frame.step("roll back, and undo it", self.roll_back()).await?;
         frame.step("kill the leader under load", self.kill_leader()).await?;
         frame.step("start it again", self.restart()).await?;
         frame.step("a branch, and its merge", self.merge_a_branch()).await?;

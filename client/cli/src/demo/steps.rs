@@ -122,8 +122,9 @@ impl Demo {
         self.check_notes(&commanded, &account).await?;
         let Account { shown, in_conflict, deleted, back, doubtful, .. } = account;
         let detail = format!(
-            "{} s, {saves} edits ({stale} saved from old buffers) in {} checkouts, quiet after {quiet:.1} s: {} tokens in all checkouts and the cluster \
-             ({} twice, as a conflict says), {} in recorded conflicts, {} on lines deleted by one who saw them ({} more came back by an edit made meanwhile), {} notes set by command, 0 lost",
+            "{} s, {saves} edits ({stale} stale saves) in {} checkouts, settled after {quiet:.1} s: {} edits in \
+             all checkouts and the cluster ({} duplicated, with a conflict), {} in recorded conflicts, {} \
+             deleted on purpose ({} more restored by a concurrent edit), {} notes set by command, 0 lost",
             span.as_secs(),
             self.checkouts.len(),
             shown.len(),

@@ -84,8 +84,7 @@ fn check_synced(file: &File, source: &Source, project: &Project) -> Result<(), F
         "Choose another path with --into".to_owned()
     };
     let (name, files) = (&project.name, project.files.join(", "));
-    let message =
-        format!("{path} would be in no checkout, because project {name} has only these files: {files}. {advice}");
+    let message = format!("{path} doesn't match the file patterns of project {name}: {files}. {advice}");
     Err(Failure::new(Code::Usage, message))
 }
 

@@ -32,7 +32,7 @@ pub enum TaskCommand {
     Next(NextArgs),
     /// Explain why a task is ready or not.
     Why(WhyArgs),
-    /// Claim a task for some time, so that nobody else works on it; claim it again to keep it longer.
+    /// Claim a task so that no other worker takes it; claim it again to renew the lease.
     Claim(ClaimArgs),
     /// Release a task that you have claimed. It keeps its status and assignee. If it came from `next`, it is offered again.
     Release(ReleaseArgs),
@@ -108,7 +108,7 @@ pub struct SetArgs {
     /// An id from `zyflow task list`, or CHANGE#1.2 for task 1.2 of a change. All named tasks get the same values.
     #[arg(required = true, value_name = "TASK")]
     pub(super) tasks: Vec<String>,
-    /// Project of the changes, if a path fits changes of several projects.
+    /// The project, if a path exists in several projects.
     #[arg(long, value_name = "NAME")]
     pub(super) project: Option<String>,
     #[command(flatten)]
@@ -155,7 +155,7 @@ pub struct AddArgs {
     /// Put it after this task and its details [default: after the last task].
     #[arg(long, value_name = "TASK")]
     pub(super) after: Option<String>,
-    /// Project of the change, if the path fits changes of several projects.
+    /// The project, if the path exists in several projects.
     #[arg(long, value_name = "NAME")]
     pub(super) project: Option<String>,
     /// The change is meant.
@@ -212,7 +212,7 @@ pub struct ReleaseArgs {
     /// Who has the claim [default: --author, or the name in your certificate].
     #[arg(long = "as", value_name = "NAME")]
     pub(super) holder: Option<String>,
-    /// Release the task whoever has claimed it.
+    /// Release the task even if another worker holds it.
     #[arg(long)]
     pub(super) force: bool,
     /// Release all tasks of its section or file.

@@ -178,7 +178,7 @@ fn status(change: &Change, part: &Part, facts: &TaskFacts, task: &TaskFields) ->
         let mut item = item(part, Kind::TypeMismatch, "mark");
         item.actual = Some(part.block.content.mark.clone());
         item.expected = Some(format!("a mark that {} knows", change.convention.dialect));
-        "say what it means: `zyflow project policy --convention`, or write another mark".clone_into(&mut item.action);
+        "define it with `zyflow project policy --convention`, or use another mark".clone_into(&mut item.action);
         return Some(item);
     };
     if said == now || is_hidden(change, part, said, task) {

@@ -38,8 +38,7 @@ pub struct OpenTask {
 
 /// Ends the access of `name` permanently.
 pub async fn remove(caller: &Caller, name: &str, handover: Handover) -> Result<Commit<Vec<OpenTask>>> {
-    caller
-        .confirm(&format!("End the access of {name} for good, with all certificates, tokens and open connections?"))?;
+    caller.confirm(&format!("Permanently remove {name}, with all certificates, tokens and open connections?"))?;
     let mut bodies = vec![Body::SetRights { name: name.to_owned(), change: RightsChange::Removed }];
     let Handover::Reassign(assignee) = handover else {
         // Commit first: a slow query must not delay or prevent the removal.

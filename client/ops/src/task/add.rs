@@ -51,7 +51,7 @@ pub struct NewTask {
 /// Adds a task. `expect` refers to its file.
 pub async fn add(caller: &Caller, task: NewTask, expect: Option<Revision>) -> Result<Commit<TaskLocation>> {
     check_title(&task.title)?;
-    let read = || Text::read(&caller.client, caller.now(), task.project.as_deref(), &task.change);
+    let read = || Text::read_for(caller, caller.now(), task.project.as_deref(), &task.change);
     let file = match (read().await, &task.project) {
         (Err(missing), Some(project)) if task.creates_file && missing.code == Code::NotFound => {
             match add_with_file(caller, &task, project).await {

@@ -46,7 +46,7 @@ const REQUEST_TIMEOUT_VARIABLE: &str = "AWS_TIMEOUT";
 #[derive(Debug, thiserror::Error)]
 pub enum PlaceError {
     /// It is no place.
-    #[error("invalid place for a backup `{0}`: write a folder, or s3://BUCKET/PREFIX")]
+    #[error("invalid backup destination `{0}`: write a folder, or s3://BUCKET/PREFIX")]
     Malformed(String),
     /// A folder.
     #[error("cannot {doing} {}: {source}", path.display())]
@@ -220,7 +220,7 @@ impl Place {
                 (store.get_range(&key, 0..end).await.map_err(self.store_error())?.to_vec(), length)
             }
         };
-        let header = bytes.first_chunk().ok_or(ObjectError::Damaged("it is cut short"));
+        let header = bytes.first_chunk().ok_or(ObjectError::Damaged("it is truncated"));
         let header = header.and_then(Header::decode);
         let header = header.map_err(|source| PlaceError::Object { number, place: self.to_string(), source })?;
         Ok(Summary { header, bytes: length, key: first_key(&bytes) })
@@ -361,7 +361,7 @@ mod tests {
             assert_eq!(place.list().await.unwrap(), [1, 2]);
             assert_eq!(place.read(2).await.unwrap().as_ref(), b"two");
             assert!(place.read(3).await.is_err());
-            assert!(place.header(1).await.unwrap_err().to_string().contains("cut short"));
+            assert!(place.header(1).await.unwrap_err().to_string().contains("truncated"));
         }
     }
 

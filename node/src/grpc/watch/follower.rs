@@ -290,7 +290,7 @@ impl Follower {
             Ok(Ok(())) => Ok(()),
             Ok(Err(_gone)) => Err(End::Gone),
             Err(_elapsed) => {
-                let reason = format!("nothing was taken for {} s", TAKEN_WITHIN.as_secs());
+                let reason = format!("the caller read nothing for {} s", TAKEN_WITHIN.as_secs());
                 let lagged = Lagged { resume_from: self.next().0, reason };
                 Err(End::Told(Ok(WatchResponse { item: Some(Item::Lagged(lagged)) })))
             }
@@ -355,7 +355,7 @@ fn look_back(tables: &Tables, filter: &Filter, to: Revision, mut missing: usize)
 }
 
 fn stopping() -> End {
-    End::Told(Err(ApiError::new(ErrorCode::Stopping, "this node stops: watch on another one").into()))
+    End::Told(Err(ApiError::new(ErrorCode::Stopping, "this node is stopping: watch on another one").into()))
 }
 
 fn told(error: &TablesError) -> End {

@@ -51,14 +51,14 @@ impl Source {
         if self.wants_claims && self.claims.is_none() {
             let tables = self.tables.clone();
             let read = tokio::task::spawn_blocking(move || running_claims(&tables)).await.ok()?;
-            let read = read.inspect_err(|error| warn!(%error, "the webhook can't be told of earlier claims"));
+            let read = read.inspect_err(|error| warn!(%error, "cannot read earlier claims for the webhook"));
             self.claims = Some(read.unwrap_or_default());
         }
         tokio::select! {
             news = self.events.next() => match news? {
                 News::Events { revision, rows } => Some(rows.iter().filter_map(|row| self.of_event(revision, row)).collect()),
                 News::Behind { missed } => {
-                    warn!(missed, "revisions were not looked at for the webhook");
+                    warn!(missed, "the webhook skipped revisions");
                     self.claims = None;
                     Some(Vec::new())
                 }

@@ -42,7 +42,7 @@ pub enum VaultError {
     #[error("the system's certificates can't be read: install ca-certificates, or set vault.ca")]
     Roots(#[source] std::io::Error),
     /// It is away, sealed, or busy. Worth another try.
-    #[error("{address} can't give the data key now: {reason}")]
+    #[error("cannot get the data key from {address}: {reason}")]
     Away {
         /// The server.
         address: String,
@@ -50,7 +50,7 @@ pub enum VaultError {
         reason: String,
     },
     /// It says no.
-    #[error("{address} doesn't give `{path}` to this node ({status}): {advice}")]
+    #[error("{address} refused `{path}` to this node ({status}): {advice}")]
     Refused {
         /// The server.
         address: String,
@@ -145,6 +145,6 @@ fn field_of(vault: &Vault, body: &[u8]) -> Result<Zeroizing<String>, VaultError>
             }
             Err(none("it isn't text"))
         }
-        None => Err(none("it isn't there")),
+        None => Err(none("it is missing")),
     }
 }

@@ -191,7 +191,7 @@ impl Link {
         let connections = match timeout(CONNECT_WITHIN, connecting).await {
             Ok(Ok(connections)) => connections,
             Ok(Err(error)) => return self.failed(&error.to_string()),
-            Err(_elapsed) => return self.failed("it doesn't take connections in time"),
+            Err(_elapsed) => return self.failed("connecting timed out"),
         };
         // Somebody who accepts connections may still be too slow to be asked.
         let mut asking = connections.asking.clone();
@@ -202,7 +202,7 @@ impl Link {
                 info!("the shared cache is used");
             }
             Ok(Err(error)) => self.failed(&error.to_string()),
-            Err(_elapsed) => self.failed("it doesn't answer in time"),
+            Err(_elapsed) => self.failed("the request timed out"),
         }
     }
 
@@ -220,7 +220,7 @@ impl Link {
             }
             Err(_elapsed) => {
                 Metrics::count_answer(Level::Shared, AnswerResult::Error);
-                self.failed("it doesn't answer in time");
+                self.failed("the request timed out");
                 return None;
             }
         };
@@ -254,7 +254,7 @@ impl Link {
         let sealed = zyflow_crypto::seal(&self.ring, Purpose::Answer, &self.lineage, &key.id(), answer);
         let sealed = match sealed {
             Ok(sealed) => sealed,
-            Err(error) => return warn!(%error, "an answer can't be sealed for the shared cache"),
+            Err(error) => return warn!(%error, "cannot encrypt a response for the shared cache"),
         };
         let millis = time::millis(self.kept_for);
         let mut command = redis::cmd("SET");
@@ -262,7 +262,7 @@ impl Link {
         match timeout(self.within.put, command.query_async::<()>(&mut connections.keeping)).await {
             Ok(Ok(())) => Metrics::count_answer(Level::Shared, AnswerResult::Kept),
             Ok(Err(error)) => self.not_kept(&error.to_string()),
-            Err(_elapsed) => self.not_kept("it doesn't answer in time"),
+            Err(_elapsed) => self.not_kept("the request timed out"),
         }
     }
 

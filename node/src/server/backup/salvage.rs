@@ -33,7 +33,7 @@ pub(super) async fn run(
     let working = working_folder(working)?;
     let survivor = Survivor::open(&SurvivorPlan { data, lineage, node, keeps_tail }, &ring, working.path()).await;
     let survivor =
-        survivor.map_err(|error| format!("nothing can be taken from {}: {}", data.display(), error_chain(&error)))?;
+        survivor.map_err(|error| format!("cannot recover from {}: {}", data.display(), error_chain(&error)))?;
     let holdings = &survivor.holdings;
     refuse_running(node, holdings).await?;
     if let Some(folder) = folder {
@@ -68,8 +68,9 @@ async fn refuse_running(node: u64, holdings: &Holdings) -> Result<(), String> {
         return Ok(());
     }
     Err(format!(
-        "other members still take connections, so nothing was done: {}. If they and node {node} are a majority, start node {node} again and \
-         replace the lost nodes. Otherwise stop them, and recover from the survivor that has most",
+        "other members still accept connections, so nothing was done: {}. If they and node {node} are a \
+         majority, start node {node} again and replace the lost nodes. Otherwise stop them, and recover from the \
+         survivor with the newest log",
         running.join(", ")
     ))
 }

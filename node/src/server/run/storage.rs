@@ -38,7 +38,7 @@ pub fn make(config: &Config) -> Result<(), RunError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(RunError::Runtime)?;
     runtime.block_on(data_keys::load(config)).map_err(part(NO_KEY))?;
     let made = Layout::create(&config.node.data, lineage_of(config)?, config.node.id);
-    made.map_err(part("the data folder can't be made"))?;
+    made.map_err(part("cannot create the data folder"))?;
     Ok(())
 }
 
@@ -66,7 +66,7 @@ pub(super) fn open_storage(config: &Config, given: &KeyRing) -> Result<Storage, 
     if is_new {
         // An attempt before this one may have made it.
         if is_empty(&layout.log_dir())? {
-            LogStore::init(&log_config).map_err(part("the log can't be made"))?;
+            LogStore::init(&log_config).map_err(part("cannot create the log"))?;
         }
         layout.begin().map_err(part("the data folder can't be used"))?;
     }

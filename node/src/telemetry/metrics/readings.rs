@@ -94,7 +94,7 @@ impl Readings {
     }
 
     fn set_checkouts(&self) {
-        const IN_STATE: &str = "zyflow_supervisor_in_state";
+        const IN_STATE: &str = "zyflow_checkouts_in_state";
         describe_gauge!(IN_STATE, "Checkouts of this node that are starting, running, paused, stopped or hung");
         for (state, count) in self.census.by_state() {
             gauge!(IN_STATE, "state" => state).set(size(count));
@@ -122,7 +122,7 @@ impl Readings {
             ("zyflow_raft_is_leader", "1 if this node is the leader, otherwise 0", bit(status.role == Role::Leader)),
             (
                 "zyflow_raft_has_leader",
-                "1 if there is a leader that a majority answers, otherwise 0",
+                "1 if there is a leader with a quorum, otherwise 0",
                 bit(status.leader.is_some()),
             ),
             ("zyflow_log_last_index", "Last index in the log", number(status.last_log_index)),
@@ -137,7 +137,7 @@ impl Readings {
                 self.consensus_delay.as_secs_f64(),
             ),
             ("zyflow_disk_free_bytes", "Free bytes on the log's disk", number(self.disk_free_bytes)),
-            ("zyflow_supervisor", "Checkouts of this node, in whatever state", size(self.census.checkouts())),
+            ("zyflow_checkouts", "Checkouts of this node, in whatever state", size(self.census.checkouts())),
             (
                 "zyflow_files_unsynced",
                 "Files of running checkouts that wait to be sent, to be written, or for a decision",
@@ -169,7 +169,7 @@ impl Readings {
                 number(self.digest_recomputed),
             ),
             ("zyflow_horizon_revision", "Oldest revision that can be read", number(self.horizon)),
-            ("zyflow_cached_answers_bytes", "Bytes of answers kept in memory", number(self.answers_bytes)),
+            ("zyflow_cached_answers_bytes", "Bytes in the in-memory response cache", number(self.answers_bytes)),
             (
                 "zyflow_certificate_left_seconds",
                 "Seconds until this node's certificate expires",
@@ -177,7 +177,7 @@ impl Readings {
             ),
             (
                 "zyflow_certificate_life_seconds",
-                "Seconds between the beginning and the end of this node's certificate",
+                "Lifetime of this node's certificate in seconds",
                 self.certificate_life.as_secs_f64(),
             ),
             (
@@ -187,7 +187,7 @@ impl Readings {
             ),
             (
                 "zyflow_raft_appends_in_flight_max",
-                "Most messages with entries that were under way to one node at once",
+                "Most append requests in flight to one node",
                 number(self.counts.appends_in_flight_max),
             ),
         ];
@@ -215,22 +215,18 @@ impl Readings {
             ("zyflow_raft_sealed_bytes_total", "Bytes of the entries that it wrote", counts.bytes_sealed),
             ("zyflow_raft_entries_applied_total", "Entries that were applied here", counts.entries_applied),
             ("zyflow_raft_applied_bytes_total", "Bytes of the entries that were applied here", counts.bytes_applied),
-            ("zyflow_raft_reads_total", "Reads that needed the newest state", counts.reads),
-            ("zyflow_raft_read_rounds_total", "Questions to the other nodes that served them", counts.read_rounds),
-            ("zyflow_raft_appends_sent_total", "Messages with entries that were sent", counts.appends_sent),
-            ("zyflow_raft_appends_answered_total", "Messages with entries that were answered", counts.appends_answered),
+            ("zyflow_raft_reads_total", "Linearizable reads", counts.reads),
+            ("zyflow_raft_read_rounds_total", "Quorum checks for linearizable reads", counts.read_rounds),
+            ("zyflow_raft_appends_sent_total", "Append requests sent", counts.appends_sent),
+            ("zyflow_raft_appends_answered_total", "Append requests acknowledged", counts.appends_answered),
             (
                 "zyflow_raft_calls_refused_total",
-                "Calls of other nodes that were refused: not who they said, or malformed",
+                "Peer calls refused as unauthorized or malformed",
                 counts.calls_refused,
             ),
             ("zyflow_raft_snapshots_sent_total", "Snapshots sent to other nodes", counts.snapshots_sent),
             ("zyflow_raft_snapshots_installed_total", "Snapshots received and installed", counts.snapshots_installed),
-            (
-                "zyflow_raft_snapshots_resumed_total",
-                "Snapshots whose transfer went on where it had broken off",
-                counts.snapshots_resumed,
-            ),
+            ("zyflow_raft_snapshots_resumed_total", "Snapshot transfers that were resumed", counts.snapshots_resumed),
         ]
     }
 }

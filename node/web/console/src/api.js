@@ -13,7 +13,7 @@ export async function call(path, body) {
     response = await fetch(path, { ...post, signal: AbortSignal.timeout(ANSWER_WITHIN_MS) });
     answer = await response.json();
   } catch {
-    throw Object.assign(new Error(t("The node doesn't answer. Check whether your last change was saved once it is back.")), {
+    throw Object.assign(new Error(t("The node isn't responding. Check whether your last change was saved once it is back.")), {
       code: 'E-CONNECT',
     });
   }

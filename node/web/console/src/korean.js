@@ -37,8 +37,8 @@ export default {
     '카드를 끌거나 Shift와 ← 또는 →를 눌러 옮기세요. 화살표는 카드 선택, /는 검색, 1~7은 화면 전환입니다.',
   Due: '마감일',
   End: '종료',
-  "End the access of {0} for good? The name can't be used again.": '{0}의 접근을 영구히 차단할까요? 이 이름은 다시 사용할 수 없습니다.',
-  'End this token or session of {0}?': '{0}의 이 토큰 또는 세션을 종료할까요?',
+  "Permanently remove {0}? The name can't be used again.": '{0}의 접근을 영구히 차단할까요? 이 이름은 다시 사용할 수 없습니다.',
+  'Revoke this token or session of {0}?': '{0}의 이 토큰 또는 세션을 종료할까요?',
   'Everybody who has a certificate.': '인증서를 가진 모든 사용자입니다.',
   Fields: '필드',
   File: '파일',
@@ -64,7 +64,7 @@ export default {
   Member: '멤버',
   Mentions: '멘션',
   Name: '이름',
-  'New comment (@name tells somebody)': '새 댓글 (@이름으로 알림)',
+  'New comment (@name to mention)': '새 댓글 (@이름으로 알림)',
   'New task': '새 작업',
   'No answer': '응답 없음',
   'No comments yet.': '아직 댓글이 없습니다.',
@@ -80,7 +80,7 @@ export default {
   Now: '현재',
   'On a machine that has joined the cluster, run this command and open the link that it prints:':
     '클러스터에 참여한 컴퓨터에서 다음 명령을 실행하고 출력된 링크를 여세요:',
-  'Only administrators change rights.': '권한은 관리자만 변경할 수 있습니다.',
+  'Only administrators can change permissions.': '권한은 관리자만 변경할 수 있습니다.',
   'Only the first {0} tasks were read.': '처음 {0}개의 작업만 불러왔습니다.',
   'Only the first {0} tasks were read. Choose a change to see its tasks.':
     '처음 {0}개의 작업만 불러왔습니다. 변경을 선택하면 해당 작업을 볼 수 있습니다.',
@@ -118,12 +118,12 @@ export default {
   Status: '상태',
   Stopped: '중지됨',
   'Switch between light and dark': '밝은 화면과 어두운 화면 전환',
-  'Take this role away from {0}?': '{0}의 이 역할을 회수할까요?',
+  'Revoke this role from {0}?': '{0}의 이 역할을 회수할까요?',
   Task: '작업',
   Text: '내용',
   'The connection is lost, so this page may be outdated. It reconnects by itself and keeps what you have typed. For a link to another node, run':
     '연결이 끊어져 최신 내용이 아닐 수 있습니다. 자동으로 다시 연결되며 입력한 내용은 유지됩니다. 다른 노드의 링크를 받는 명령:',
-  "The node doesn't answer. Check whether your last change was saved once it is back.":
+  "The node isn't responding. Check whether your last change was saved once it is back.":
     '노드가 응답하지 않습니다. 다시 연결되면 마지막 변경이 저장되었는지 확인하세요.',
   "The project {0} doesn't exist, or you may no longer see it.": '{0} 프로젝트가 없거나 더 이상 볼 권한이 없습니다.',
   'The project has changed since the preview, so nothing was rolled back. Check the new preview.':

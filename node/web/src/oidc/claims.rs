@@ -34,14 +34,14 @@ pub(super) fn verified(provider: &Provider, keys: &Value, token: &str, nonce: Op
 
 pub(super) fn name(provider: &Provider, claims: &Value) -> Result<String, String> {
     let claim = provider.claim.as_str();
-    let said = claims[claim].as_str().ok_or_else(|| format!("the provider doesn't tell your `{claim}`"))?;
+    let said = claims[claim].as_str().ok_or_else(|| format!("the provider didn't send your `{claim}`"))?;
     if claim == "email" && claims["email_verified"] != true && claims["email_verified"] != "true" {
         return Err(format!("the provider hasn't verified that {said} is your address"));
     }
     match (&provider.domain, said.rsplit_once('@')) {
         (None, _) => Ok(said.to_owned()),
         (Some(ours), Some((name, domain))) if domain.eq_ignore_ascii_case(ours) => Ok(name.to_ascii_lowercase()),
-        (Some(ours), _) => Err(format!("{said} is no address of {ours}")),
+        (Some(ours), _) => Err(format!("{said} is not an address of {ours}")),
     }
 }
 

@@ -42,7 +42,7 @@ pub enum AuthorityError {
         problem: String,
     },
     /// The key of something else.
-    #[error("{} is the key of no certificate in {}: both have to be of this cluster's CA", key.display(), ca.display())]
+    #[error("the key {} matches no certificate in {}: both must belong to this cluster's CA", key.display(), ca.display())]
     Mismatch {
         /// The key.
         key: PathBuf,

@@ -89,7 +89,7 @@ impl FromStr for Invitation {
         let parts: Vec<&str> = rest.rsplitn(4, '_').collect();
         let [sum, ca, secret, name] = parts[..] else { return Err(TokenError("it doesn't have its five parts")) };
         let invitation = Self {
-            name: Some(name).filter(|name| is_persons(name)).ok_or(TokenError("its name is none"))?.to_owned(),
+            name: Some(name).filter(|name| is_persons(name)).ok_or(TokenError("its name is invalid"))?.to_owned(),
             ca: FromHex::from_hex(ca).map_err(|_| TokenError("the CA's hash isn't 64 digits"))?,
             address: address.to_owned(),
             secret: Zeroizing::new(FromHex::from_hex(secret).map_err(|_| TokenError("its secret isn't 32 digits"))?),

@@ -46,10 +46,10 @@ impl Authority {
         let refused = |reason: &str| AuthorityError::Request(reason.to_owned());
         let request = Request::parse(request)?;
         let der = CertificateDer::from(certificate.to_vec());
-        let (_, parsed) = X509Certificate::from_der(&der).map_err(|_| refused("what it shows is no certificate"))?;
+        let (_, parsed) = X509Certificate::from_der(&der).map_err(|_| refused("its certificate is unreadable"))?;
         let validity = Validity::of_der(&der).ok_or_else(|| refused("its certificate has no dates"))?;
         if SystemTime::now() > validity.until + RENEWABLE_FOR {
-            return Err(refused("its certificate was over too long ago: make a new one"));
+            return Err(refused("its certificate expired too long ago: issue a new one"));
         }
         // As of its last moment: that it is over is no reason here.
         let until = validity.until.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();

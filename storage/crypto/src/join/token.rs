@@ -51,7 +51,7 @@ pub struct SecretHash([u8; 32]);
 /// A text that is no token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this is no link to join with ({0}): copy all of it, from its first letter to the port, as `zyflow cluster token` or `zyflow invite` printed it"
+    "invalid invitation link or join token ({0}): copy all of it, from its first letter to the port, as `zyflow cluster token` or `zyflow invite` printed it"
 )]
 pub struct TokenError(pub(super) &'static str);
 
@@ -109,7 +109,7 @@ impl FromStr for JoinToken {
         let role = Role::ALL.into_iter().find(|known| known.is_node() && known.as_str() == role);
         let token = Self {
             role: role.ok_or(TokenError("its role is neither learner nor voter"))?,
-            node_id: node_id.parse().ok().filter(|id| *id > 0).ok_or(TokenError("its id is no number from 1 up"))?,
+            node_id: node_id.parse().ok().filter(|id| *id > 0).ok_or(TokenError("its id is not a positive number"))?,
             ca: FromHex::from_hex(ca).map_err(|_| TokenError("the CA's hash isn't 64 digits"))?,
             address: address.to_owned(),
             secret: Zeroizing::new(FromHex::from_hex(secret).map_err(|_| TokenError("its secret isn't 32 digits"))?),

@@ -78,7 +78,7 @@ pub enum ConnectError {
     },
     /// Of this cluster, but nobody who serves: somebody may be posing as a node.
     #[error(
-        "{address} is no node: it showed the certificate of {identity}; find out what listens there before you use it again"
+        "{address} is not a node: it showed the certificate of {identity}; find out what listens there before you use it again"
     )]
     NotANode {
         /// The address as given.

@@ -46,7 +46,7 @@ impl fmt::Display for Role {
 
 /// A text that names no role.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("there is no role `{0}`: roles are reader, member and admin")]
+#[error("unknown role `{0}`: roles are reader, member and admin")]
 pub struct ParseRoleError(pub String);
 
 impl FromStr for Role {

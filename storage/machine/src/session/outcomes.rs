@@ -1,7 +1,7 @@
 //! The outcomes that a session keeps, in the form in which they are saved.
 //!
-//! Every transaction saves each session that was used, with its whole window. So saving is one copy, and the newest outcome is appended
-//! (docs/figures.md#bulk). A request that is repeated or was overtaken searches the window from its beginning.
+//! Every transaction saves each session that was used, with its whole window. So saving is one copy, and the newest outcome is appended.
+//! A request that is repeated or was overtaken searches the window from its beginning.
 
 use crate::format;
 

@@ -365,7 +365,7 @@ fn what_would_hide_other_tasks_is_refused() {
         Some("Rake"),
         "Dig <!-- deep",
         &expect![
-            "! the file would have 2 tasks and not 3: the words begin something that hides or makes others, such as a comment"
+            "! the file would have 2 tasks and not 3: the text hides or adds tasks, for example by opening a comment"
         ],
     );
     let table = "- [ ] Rake\n\n| Job | Status |\n|---|---|\n| Mow | Done |\n";

@@ -55,7 +55,7 @@ impl fmt::Display for ConflictField {
 
 /// A name that is none of the fields of a block.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no field that can be in conflict; use mark, text, place or existence")]
+#[error("unknown conflict field `{0}`; use mark, text, place or existence")]
 pub struct UnknownField(pub String);
 
 impl FromStr for ConflictField {

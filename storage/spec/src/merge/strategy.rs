@@ -46,7 +46,7 @@ impl fmt::Display for Strategy {
 
 /// A name that is no strategy.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no strategy; use SPEC_WINS, RUNTIME_WINS, LAST_WRITE_WINS, MERGE, MANUAL or SKIP")]
+#[error("unknown strategy `{0}`; use SPEC_WINS, RUNTIME_WINS, LAST_WRITE_WINS, MERGE, MANUAL or SKIP")]
 pub struct UnknownStrategy(pub String);
 
 impl FromStr for Strategy {

@@ -40,8 +40,8 @@ pub(super) fn check(script: &str) -> Result<(), SqlError> {
         let own = u64::try_from(statement.len()).unwrap_or(u64::MAX);
         if Statement::read(statement).size()?.saturating_sub(own) > GROWTH_MAX {
             return Err(SqlError::Refused(
-                "the statement expands to too many subqueries: each name of a WITH is written out wherever it stands, and so is each \
-                 column of a subquery; use each less often, or divide the statement"
+                "the statement expands to too many subqueries: each use of a WITH name or a subquery's column is \
+                 expanded; use them less often, or split the statement"
                     .to_owned(),
             ));
         }
@@ -149,7 +149,7 @@ impl Statement {
         }
         if path.len() >= DEPTH_MAX {
             return Err(SqlError::Refused(format!(
-                "the statement is nested too deep: at most {DEPTH_MAX} subqueries stand in one another"
+                "the statement is nested too deep: the limit is {DEPTH_MAX} levels of subqueries"
             )));
         }
         path.push(at);

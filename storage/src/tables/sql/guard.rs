@@ -34,7 +34,7 @@ impl Touched {
     fn refusal(&mut self, context: &AuthContext<'_>, by_trigger: bool) -> Option<String> {
         match context.action {
             AuthAction::Read { table_name, .. } if table_name == PENDING && !by_trigger => {
-                Some(format!("`{PENDING}` is not to be read"))
+                Some(format!("`{PENDING}` is internal and can't be read"))
             }
             AuthAction::Read { table_name, .. } => {
                 self.sources.extend(Source::ALL.into_iter().find(|source| source.table() == table_name));

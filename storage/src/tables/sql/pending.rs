@@ -95,14 +95,15 @@ fn read(connection: &Connection, bounds: &Bounds) -> Result<Caught, SqlError> {
                 caught.deletes.insert(id);
             }
             ("comment", _) => caught.comments.push((id, text(&after, "text")?.unwrap_or_default())),
-            (other, _) => return Err(SqlError::Refused(format!("nothing is known of the write `{other}`"))),
+            (other, _) => return Err(SqlError::Refused(format!("unknown write `{other}`"))),
         }
     }
     Ok(caught)
 }
 
 fn object(json: &str) -> Result<Object, SqlError> {
-    serde_json::from_str(json).map_err(|error| SqlError::Refused(format!("a written row is no JSON object: {error}")))
+    serde_json::from_str(json)
+        .map_err(|error| SqlError::Refused(format!("a written row is not a JSON object: {error}")))
 }
 
 /// The fields that differ, and the title where it does.
@@ -136,7 +137,7 @@ fn text(row: &Object, name: &str) -> Result<Option<String>, SqlError> {
     match row.get(name) {
         None | Some(Value::Null) => Ok(None),
         Some(Value::String(text)) => Ok(Some(text.clone())),
-        Some(other) => Err(SqlError::Refused(format!("`{name}` is a text, and not {other}"))),
+        Some(other) => Err(SqlError::Refused(format!("`{name}` must be text, not {other}"))),
     }
 }
 
@@ -144,20 +145,20 @@ fn status(name: Option<&str>) -> Result<Status, SqlError> {
     let found = Status::ALL.into_iter().find(|status| Some(status.to_string().as_str()) == name);
     found.ok_or_else(|| {
         let all: Vec<String> = Status::ALL.iter().map(ToString::to_string).collect();
-        SqlError::Refused(format!("`{}` is no status; they are {}", name.unwrap_or("NULL"), all.join(", ")))
+        SqlError::Refused(format!("unknown status `{}`; choose from {}", name.unwrap_or("NULL"), all.join(", ")))
     })
 }
 
 fn priority(name: &str) -> Result<Priority, SqlError> {
     let all = [Priority::Low, Priority::Medium, Priority::High];
     let found = all.into_iter().find(|priority| priority_name(*priority) == name);
-    found.ok_or_else(|| SqlError::Refused(format!("`{name}` is no priority; they are low, medium, high")))
+    found.ok_or_else(|| SqlError::Refused(format!("unknown priority `{name}`; choose from low, medium, high")))
 }
 
 /// A JSON array of texts.
 fn list(name: &str, json: Option<&str>) -> Result<Vec<String>, SqlError> {
     serde_json::from_str(json.unwrap_or("[]")).map_err(|_| {
-        SqlError::Refused(format!("`{name}` is a JSON array of texts such as [\"a\", \"b\"]; json_array() makes one"))
+        SqlError::Refused(format!("`{name}` must be a JSON array of strings such as [\"a\", \"b\"]; use json_array()"))
     })
 }
 
@@ -170,7 +171,7 @@ fn task_of(view: &TablesView, task: RecordId) -> Result<(Arc<Stored>, Block), Sq
         }
         _ => None,
     });
-    found.ok_or_else(|| SqlError::Refused(format!("task {task} isn't there at revision {}", view.revision())))
+    found.ok_or_else(|| SqlError::Refused(format!("task {task} doesn't exist at revision {}", view.revision())))
 }
 
 /// The same line with other words.
@@ -189,7 +190,7 @@ fn retitled(view: &TablesView, task: RecordId, title: &str) -> Result<(RecordId,
 fn line(title: &str) -> Result<&str, SqlError> {
     let title = title.trim();
     if title.is_empty() || title.contains(['\n', '\r']) {
-        return Err(SqlError::Refused("a task's title is one line and not empty".to_owned()));
+        return Err(SqlError::Refused("a task's title must be one line, and not empty".to_owned()));
     }
     Ok(title)
 }
@@ -198,7 +199,7 @@ fn line(title: &str) -> Result<&str, SqlError> {
 fn inserted(view: &TablesView, change: RecordId, tasks: &[Object]) -> Result<Vec<BlockOp>, SqlError> {
     let stored = view.get(change)?.filter(|stored| stored.kind == RowKind::Change && stored.record.is_some());
     if stored.is_none() {
-        return Err(SqlError::Refused(format!("change {change} isn't there at revision {}", view.revision())));
+        return Err(SqlError::Refused(format!("change {change} doesn't exist at revision {}", view.revision())));
     }
     let blocks = view.blocks(change)?;
     let last_task = blocks.iter().rev().find_map(|(id, stored)| match &stored.record {

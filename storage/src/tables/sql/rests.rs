@@ -1,7 +1,7 @@
 //! When a long script rests, so that commits have the processors of a small machine.
 //!
 //! A low priority isn't enough there: the kernel wakes the threads of a commit on the processors that are free, and so crowds them together
-//! beside the script (docs/figures.md#hangs).
+//! beside the script.
 //!
 //! It rests for as long as commits keep coming, so a few of them cost it little. However many come, it works a tenth of the time, and
 //! [`SHARE_MAX`] or half of its time limit in all.

@@ -21,7 +21,9 @@ fn too_much_text_is_parked_unread() {
         let line = format!("- [ ] {}\n", "long ".repeat(2_000_000));
         for text in [headings.as_str(), line.as_str()] {
             bench.write(text);
-            running.says(PATH, &format!("{} bytes, and a synced file may have 1048576", text.len())).await;
+            running
+                .says(PATH, &format!("it has {} bytes, but the limit for a synced file is 1048576", text.len()))
+                .await;
             set(node, if cluster_text(node) == TWO { THREE } else { TWO });
             running.looked_at().await;
             assert!(bench.read() == text, "the file is untouched");

@@ -65,7 +65,7 @@ fn an_emptied_head_is_no_other_branch() {
         let head = bench.root().join(".git/HEAD");
         let before = fs::read_to_string(&head).unwrap();
         fs::write(&head, "").unwrap();
-        running.paused("it can't be told whether branch main is checked out").await;
+        running.paused("cannot determine whether the bound branch main is checked out").await;
         fs::write(&head, before).unwrap();
         set(&node, THREE);
         bench.holds(THREE).await;
@@ -528,7 +528,7 @@ fn the_clean_policy_leaves_uncommitted_work_alone() {
         bench.write(&mine);
         cluster_holds(&node, &mine).await;
         set(&node, &format!("{mine}- [ ] 1.5 theirs\n"));
-        running.says(PATH, "aren't committed").await;
+        running.says(PATH, "until you commit").await;
         assert_eq!(bench.read(), mine);
         bench.git(&["commit", "-qam", "two"]);
         bench.holds(&format!("{mine}- [ ] 1.5 theirs\n")).await;

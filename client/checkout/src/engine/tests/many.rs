@@ -261,8 +261,8 @@ fn a_binding_inside_another_is_refused_also_over_links() {
             assert!(matches!(error, Error::Bound { .. }) && error.to_string().contains(part), "{error}");
         };
         let real = bench.root().canonicalize().unwrap().display().to_string();
-        refused(bench.root(), "bound already").await;
-        refused(link.clone(), "bound already").await;
+        refused(bench.root(), "already bound").await;
+        refused(link.clone(), "already bound").await;
         refused(bench.root().join("openspec"), &real).await;
         refused(link.join("openspec/changes"), &real).await;
         refused(bench.dir.path().to_owned(), "a folder inside it").await;

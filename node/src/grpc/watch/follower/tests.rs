@@ -288,7 +288,7 @@ async fn before_the_first_event_is_the_beginning_unless_something_was_let_go_of(
     node.run(Body::Compact { to: second, time: ClusterTime(horizon) }).await;
     let refused = node.refused(after(horizon - 1)).await;
     assert_eq!(refused.code, ErrorCode::Revision);
-    let next = format!("those of revision {}", second.0 + 1);
+    let next = format!("start at revision {}", second.0 + 1);
     assert!(refused.message.contains(&next), "{}", refused.message);
     assert!(events(&mut node.watch(from(Revision(second.0 + 1))).await).await.revision > second.0);
 }

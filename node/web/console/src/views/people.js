@@ -29,7 +29,7 @@ export function People({ name, role, project, projects }) {
       const scopes = [['', t('All projects')], ...(projects.data ?? []).map((each) => [each, each])].filter(([scope]) => mayGrant(scope));
       return html`${isAdmin && html`<${Joins} />`}
         <h2>${t('Rights')}</h2>
-        ${scopes.length > 0 ? html`<${Grant} scopes=${scopes} />` : html`<p class="hint">${t('Only administrators change rights.')}</p>`}
+        ${scopes.length > 0 ? html`<${Grant} scopes=${scopes} />` : html`<p class="hint">${t('Only administrators can change permissions.')}</p>`}
         <${List} items=${people}
           >${(person) => html`<${Person} key=${person.name} isMe=${person.name === name} ...${{ person, isAdmin, mayGrant }} />`}<//
         >`;
@@ -81,19 +81,19 @@ function Person({ person: { name, kind, rights, groups, tokens }, isMe, isAdmin,
     const [, role, project] = words.match(/^(\w+) (?:everywhere|in (.*))$/s) ?? [];
     return html`<p class="line">
       <span class="grow">${role ? html`${ROLES[role]} · ${text(project ?? t('All projects'))}` : text(words)}</span>
-      ${role && mayGrant(project ?? '') && button(t('Revoke'), t('Take this role away from {0}?', name), 'auth revoke', { project }, name)}
+      ${role && mayGrant(project ?? '') && button(t('Revoke'), t('Revoke this role from {0}?', name), 'auth revoke', { project }, name)}
     </p>`;
   }
   const token = ({ number, note, until }) =>
     html`<p class="line">
       <span class="grow hint">${text(NOTES.get(note) ?? note)} · ${t('until {0}', when(until))}</span>
-      ${(isMe || isAdmin) && button(t('End'), t('End this token or session of {0}?', name), 'auth token', { end: number, of: name })}
+      ${(isMe || isAdmin) && button(t('End'), t('Revoke this token or session of {0}?', name), 'auth token', { end: number, of: name })}
     </p>`;
   const mayRemove = isAdmin && !isMe && kind !== 'removed' && name !== 'clients';
   return html`<li>
     <div class="line">
       <h3 class="grow">${text(name)} ${[KINDS[kind] ?? [], groups].flat().map((each) => html`<span class="tag">${text(each)}</span> `)}</h3>
-      ${mayRemove && button(t('Remove'), t("End the access of {0} for good? The name can't be used again.", name), 'auth remove', { yes: true }, name)}
+      ${mayRemove && button(t('Remove'), t("Permanently remove {0}? The name can't be used again.", name), 'auth remove', { yes: true }, name)}
     </div>
     ${name === 'clients' && html`<p class="hint">${t('Everybody who has a certificate.')}</p>`} ${rights.map(right)} ${tokens.map(token)}
     <${Problem} error=${error} />

@@ -115,7 +115,7 @@ function NewComment({ name, task }) {
     sent();
   }
   return html`<form class="fields" onSubmit=${act(send)}>
-    <${Field} label=${t('New comment (@name tells somebody)')} tag="textarea" dir="auto" required value=${draft} onInput=${setDraft} />
+    <${Field} label=${t('New comment (@name to mention)')} tag="textarea" dir="auto" required value=${draft} onInput=${setDraft} />
     <button>${t('Send')}</button>
     <${Problem} error=${error} />
   </form>`;
