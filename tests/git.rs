@@ -37,6 +37,8 @@ scenarios! { INIT =>
     two_branches_that_add_one_path_have_two_plans
     a_task_keeps_its_id_from_draft_to_archive
     commands_edit_the_worktree_that_they_run_in
+    a_number_that_the_branch_has_changed_is_refused
+    a_tick_does_not_pass_to_a_task_that_replaces_it
     a_renamed_trunk_is_named_and_followed
     a_shallow_or_unrelated_clone_marks_nothing_done
     the_merge_driver_resolves_neighbouring_ticks_only

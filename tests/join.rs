@@ -281,7 +281,7 @@ async fn who_comes_waits_for_an_administrator_where_the_cluster_says_so() -> any
     check(&waiting, 0, &["ann", &format!("node-{id}")]);
     let key = waiting.out.lines().find_map(|line| line.strip_prefix("ann")).context("a line for ann")?.trim();
     check(&join("1ms")?, 1, &[key]);
-    check(&harness.zyflow(&["invite", "--approve", "bob"])?, 3, &["nobody called bob is waiting"]);
+    check(&harness.zyflow(&["invite", "--approve", "bob"])?, 3, &["bob is not waiting"]);
     // Ann's command goes on as soon as she is let in.
     let approved = std::thread::scope(|scope| {
         let joining = scope.spawn(|| join("30s"));

@@ -183,7 +183,7 @@ async fn a_vault_that_answers_wrongly_is_told_from_one_that_is_away() -> anyhow:
         (response("403 Forbidden", "{\"errors\":[\"permission denied\"]}"), "its policy doesn't let it read"),
         (response("404 Not Found", "{\"errors\":[]}"), "nothing is stored there"),
         (response("200 OK", "<html>hello</html>"), "the answer isn't JSON"),
-        (response("200 OK", "{\"data\":{\"data\":{\"other\":\"x\"},\"metadata\":{}}}"), "it isn't there"),
+        (response("200 OK", "{\"data\":{\"data\":{\"other\":\"x\"},\"metadata\":{}}}"), "it is missing"),
         (response("200 OK", "{\"data\":{\"data\":{\"data_key\":7},\"metadata\":{}}}"), "it isn't text"),
         (response("200 OK", "{\"data\":{\"data_key\":\"no key\"}}"), "isn't a data key"),
     ];

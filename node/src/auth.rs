@@ -186,6 +186,8 @@ impl Looked {
         // Nobody should make an administrator of a node for that.
         let grant = if self.asker.certificate.is_node() {
             String::new()
+        } else if self.asker.token.is_some_and(|token| token.kind == TokenKind::Program) {
+            format!(", or use a token from `zyflow auth token NOTE --role {role}{option}`")
         } else {
             format!(", or to run `zyflow auth grant {name} {role}{option}`")
         };

@@ -635,7 +635,7 @@ mod tests {
             ("compare = \"30s\"", "compare = \"0s\"", "digest.compare: at least 100ms"),
             ("round_trip = \"0ms\"", "round_trip = \"5s\"", "limits.round_trip: at most 1s"),
             ("redis_keep = \"10m\"", "redis_keep = \"10ms\"", "cache.redis_keep: at least 1s"),
-            ("rows_per_second = 20000", "rows_per_second = 0", "digest.rows_per_second: at least 1"),
+            ("rows_per_second = 20000", "rows_per_second = 0", "digest.rows_per_second: must be at least 1"),
             ("listen = \"127.0.0.1:7301\"", "listen = \"127.0.0.1:7101\"", "need an address each"),
             (
                 "\n[notify]\n",

@@ -22,7 +22,7 @@ async fn each_step_is_reported_first_and_can_be_undone() -> anyhow::Result<()> {
     };
 
     check(&mode(&["mirror"])?, 1, &["stays observe", "isn't safe", "--take", LOGIN]);
-    check(&mode(&["mirror", "--take", "local"])?, 2, &["replaces", "--yes"]);
+    check(&mode(&["mirror", "--take", "local"])?, 2, &["overwrites", "--yes"]);
     check(&mode(&["observe", "--take", "merge"])?, 0, &["is safe", "merged"]);
     assert!(!harness.zyflow(&["checkout", "list"])?.out.contains(&*path));
     let step = harness.json(&["checkout", "mode", &path, "mirror", "--project", "demo", "--take", "merge"])?;

@@ -149,7 +149,7 @@ async fn services_that_keep_failing_are_told_and_left_alone_until_their_breakers
         })
         .await?;
     }
-    check(&harness.zyflow(&["status"])?, 0, &["its webhook have failed", "its collector have failed"]);
+    check(&harness.zyflow(&["status"])?, 0, &["its webhook failed", "its collector failed"]);
     assert_eq!(metric::<u64>(&harness, r#"zyflow_breaker_state{service="webhook",state="closed"}"#).await?, 0);
     assert!(metric::<u64>(&harness, r#"zyflow_spans_total{result="dropped"}"#).await? > 0);
     let metrics = page(&harness).await?;

@@ -105,7 +105,7 @@ async fn what_makes_no_sense_is_refused_in_plain_words() -> anyhow::Result<()> {
     refused(&["auth", "grant", "ann", "owner"], 2, &["unknown role `owner`", "reader, member and admin"])?;
     refused(&["auth", "remove", "dev"], 6, &["E-DENIED", "no longer be an administrator"])?;
     refused(&["auth", "grant", "ann", "reader", "--project", "nowhere"], 3, &["nowhere"])?;
-    refused(&["auth", "grant", "a,b", "reader"], 2, &["no comma"])?;
+    refused(&["auth", "grant", "a,b", "reader"], 2, &["can't contain a comma"])?;
     refused(&["auth", "owner", "ann", "ann"], 2, &["can't own itself"])?;
     refused(&["auth", "remove", "clients"], 2, &["revoke its role"])?;
     // An administrator by a grant may not give it up either, as long as nobody else did it.

@@ -218,7 +218,12 @@ async fn answer(running: Running, ask: Ask, plant: Option<Plant>) {
             if plant == Some(Plant::ForgetRequests) {
                 command.request = None;
             }
-            drop(reply.send(running.consensus.propose(command, Instant::now() + patience).await));
+            let (consensus, deadline) = (&running.consensus, Instant::now() + patience);
+            drop(reply.send(if let zyflow_machine::command::Body::RaiseLevel { to } = command.body {
+                consensus.raise_level(to, deadline).await
+            } else {
+                consensus.propose(command, deadline).await
+            }));
         }
         Ask::Read { change, patience, reply } => {
             let consistency =

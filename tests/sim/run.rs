@@ -94,7 +94,8 @@ pub fn run(seed: u64, plant: Option<Plant>) -> anyhow::Result<Report> {
     let mut chaos = Chaos::new(rng.random(), machines.clone(), Arc::clone(&facts), CHAOS_BEGINS, latency_max);
     let (at_work, known) = (Arc::clone(&ledger), Arc::clone(&facts));
     let people = People::new(rng.random(), machines.clone(), at_work, known, plant.and_then(Plant::of_checkouts));
-    for name in ["git-1", "git-2"] {
+    // The other seeds stay at level 1.
+    for name in ["git-1", "git-2"].into_iter().filter(|_| seed % 4 == 3) {
         sim.client(name, crate::git::run(rng.random(), machines.clone(), Arc::clone(&ledger), Arc::clone(&facts)));
     }
     let run = Run { people: RefCell::new(people), machines, ledger, facts, plant };

@@ -9,7 +9,7 @@ use super::{
     spec, sql, sync, task_export, verify,
 };
 
-/// Keeps a team's tasks.md files the same in every checkout, on every machine.
+/// Coordinates teams and coding agents that plan in tasks.md files.
 #[derive(Debug, Parser)]
 #[command(name = "zyflow", version, propagate_version = true, arg_required_else_help = true)]
 #[command(

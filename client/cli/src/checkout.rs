@@ -196,21 +196,21 @@ pub(super) async fn run(context: &Context, command: CheckoutCommand) -> Result<R
         CheckoutCommand::List => list(context, &client).await,
         CheckoutCommand::Status { path } => status(context, &client, path).await,
         CheckoutCommand::Pause(args) => {
-            let (node, path) = owner(context, &client, &args.path).await?;
+            let (node, path) = owner(context, &client, &bound_folder(args.path).await).await?;
             let request = v1::CheckoutPauseRequest { path: path.clone() };
             let call = |mut admin: AdminClient<_>| async move { admin.checkout_pause(request).await };
             node.ask(context, &client, call).await?;
             Ok(done(&node, &path, "paused"))
         }
         CheckoutCommand::Resume(args) => {
-            let (node, path) = owner(context, &client, &args.path).await?;
+            let (node, path) = owner(context, &client, &bound_folder(args.path).await).await?;
             let request = v1::CheckoutResumeRequest { path: path.clone() };
             let call = |mut admin: AdminClient<_>| async move { admin.checkout_resume(request).await };
             let answer = node.ask(context, &client, call).await?;
             Ok(looked(&node, &path, "resumed", answer.pending))
         }
         CheckoutCommand::Rescan(args) => {
-            let (node, path) = owner(context, &client, &args.which.path).await?;
+            let (node, path) = owner(context, &client, &bound_folder(args.which.path).await).await?;
             if args.confirm_deletions {
                 context.confirm(&format!("Delete in every checkout the files that are missing in {path}?"))?;
             }
@@ -525,6 +525,12 @@ async fn for_each_node(
         failure = ask(node).await.err().map(Failure::from).or(failure);
     }
     Ok(failure)
+}
+
+/// In the git workflow, any worktree stands for its clone's checkout.
+async fn bound_folder(path: PathBuf) -> PathBuf {
+    let marker = ask_disk(&path, |path| zyflow_checkout::repo::Marker::find(&path.canonicalize().ok()?)).await;
+    marker.ok().flatten().map_or(path, |marker| marker.root)
 }
 
 /// Who keeps this folder, and the folder's absolute path.

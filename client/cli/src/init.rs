@@ -91,7 +91,7 @@ pub(crate) async fn run(context: &Context, args: InitArgs) -> Result<Report> {
         Workflow::Live => "live workflow: every edit is written into every checkout",
     };
     let text = format!(
-        "{} the project {name}, with the {explanation}.\nThe sync agent is running for {}. Task files found: {}.\nNext: `zyflow task list`, `zyflow task next --claim` or `zyflow invite NAME`.\n",
+        "{} the project {name}, with the {explanation}.\nThe sync agent is running for {}. Task files found: {}.\nNext: `zyflow task list`, `zyflow task next --claim` or `zyflow console`.\n",
         if is_new { "Created" } else { "Using" },
         folder.display(),
         synced.len()

@@ -1,5 +1,6 @@
 //! `zyflow merge-driver`: lets git merge task files task by task.
 
+use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 
@@ -47,11 +48,22 @@ pub(crate) async fn run(context: &Context, command: MergeDriverCommand) -> Resul
 
 fn merge(base: &Path, ours: &Path, theirs: &Path) -> Result<()> {
     let (text, encoding) = decoded(ours)?;
-    let merged = zyflow_spec::merge_text(&decoded(base)?.0, &text, &decoded(theirs)?.0);
-    if !merged.conflicts.is_empty() {
+    let (base, theirs) = (decoded(base)?.0, decoded(theirs)?.0);
+    let merged = zyflow_spec::merge_text(&base, &text, &theirs);
+    if !merged.conflicts.is_empty() || ticks_other_work(&merged.text, [&text, &theirs]) {
         return Err(Failure::new(Code::Conflict, "both sides changed the same task, so git merges this file by lines"));
     }
     replace(ours, &zyflow_spec::encode(&merged.text, encoding))
+}
+
+/// Whether a tick has landed on a task that the other side replaced.
+fn ticks_other_work(merged: &str, sides: [&str; 2]) -> bool {
+    let ticked = |text| zyflow_spec::parse(text).blocks.into_iter().filter(zyflow_spec::Block::is_done);
+    let by_title = |block: zyflow_spec::Block| (block.plain_title().into_owned(), block);
+    let before: BTreeMap<_, _> = sides.into_iter().flat_map(ticked).map(by_title).collect();
+    let after: BTreeMap<_, _> = ticked(merged).map(by_title).collect();
+    let reworded: Vec<_> = before.iter().filter(|(title, _)| !after.contains_key(*title)).collect();
+    after.iter().any(|(title, new)| !before.contains_key(title) && !reworded.iter().any(|(_, old)| old.resembles(new)))
 }
 
 /// Every `tasks.md`, and the other files of this folder's project.

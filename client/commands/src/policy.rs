@@ -146,7 +146,7 @@ mod tests {
     #[test]
     fn what_there_isnt_is_refused_with_what_there_is() {
         let refused = |args: PolicyArgs| changed(Policy::default(), &args).unwrap_err().message;
-        assert!(refused(args(&["best"], &[], None, None)).contains("there are spec-wins, runtime-wins"));
+        assert!(refused(args(&["best"], &[], None, None)).contains("choose from spec-wins, runtime-wins"));
         assert!(refused(args(&[], &["todo"], None, None)).contains("write it as todo=in-progress"));
         assert!(refused(args(&[], &["todo=finished"], None, None)).contains("there are todo, in-progress"));
         assert!(refused(args(&[], &[], None, Some("kirro"))).contains("no dialect is called"));

@@ -91,7 +91,10 @@ pub(super) async fn call(server: &Server, caller: Caller, name: &str, arguments:
         "plan_get" => {
             let Plan { change, project, from_line } = parsed(name, arguments)?;
             let found = resolve::change_for(&caller, caller.read, project.as_deref(), &change).await?;
-            Ok(format::plan(&change::get(&caller, found).await?.value, from_line.unwrap_or(1)))
+            let mut file = change::get(&caller, found).await?.value;
+            file.text =
+                Box::pin(zyflow_ops::git::local_text(&caller, project.as_deref(), &change)).await?.unwrap_or(file.text);
+            Ok(format::plan(&file, from_line.unwrap_or(1)))
         }
         other => {
             let names: Vec<String> = schema::tools().iter().map(|tool| tool.name.to_string()).collect();
@@ -104,6 +107,8 @@ pub(super) async fn call(server: &Server, caller: Caller, name: &str, arguments:
 fn parsed<T: DeserializeOwned>(name: &str, mut arguments: JsonObject) -> Result<T> {
     let is_blank = |value: &Value| value.is_null() || *value == 0 || *value == "";
     arguments.retain(|_, value| !is_blank(value) && !value.as_array().is_some_and(|items| items.iter().all(is_blank)));
+    // White space must not overwrite a field either. A blank comment overwrites nothing, and is refused later.
+    arguments.retain(|key, value| key == "comment" || value.as_str().is_none_or(|text| !text.trim().is_empty()));
     serde_json::from_value(arguments.into()).map_err(|error| Failure::new(Code::Usage, format!("{name}: {error}")))
 }
 

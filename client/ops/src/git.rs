@@ -3,6 +3,7 @@
 mod apply;
 mod branches;
 mod edit;
+mod names;
 mod workflow;
 
 use std::time::Duration;
@@ -18,6 +19,8 @@ use crate::{Caller, Code, Failure, Result};
 pub use apply::{Applied, PendingEdit, apply, discard, pending};
 pub use branches::{Branch, branches, dismiss};
 pub(crate) use edit::{Edits, LocalFile};
+pub(crate) use names::local_task;
+pub use names::local_text;
 pub use workflow::{Switch, TrunkReset, Workflow, configure};
 
 type Worktree = repo::Worktree<Connection>;

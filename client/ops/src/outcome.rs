@@ -172,7 +172,7 @@ mod tests {
             what_changed(&StaleField { record, field: field.to_owned(), changed_at })
         };
         assert_eq!(told("any"), "5.4 was changed at revision 38");
-        assert_eq!(told("text"), "5.4 got another text at revision 38");
+        assert_eq!(told("text"), "5.4 changed its text at revision 38");
         assert_eq!(told("place"), "5.4 was moved at revision 38");
         assert_eq!(told("existence"), "5.4 was created or deleted at revision 38");
     }

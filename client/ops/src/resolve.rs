@@ -235,6 +235,11 @@ impl<'a> Locator<'a> {
             let message = format!("invalid task `{name}`: write its id as `zyflow task list` shows it, or CHANGE#1.2");
             return Err(Failure::new(Code::Usage, message));
         };
+        if self.read.at.is_none()
+            && let Some(id) = Box::pin(crate::git::local_task(self.caller, self.project, path, number)).await?
+        {
+            return Ok(id);
+        }
         let file = Text::read_for(self.caller, self.read, self.project, path).await?;
         numbered(self.file.insert(Arc::new(file)), number)
     }

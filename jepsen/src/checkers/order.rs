@@ -8,8 +8,8 @@ use crate::verdict::Verdict;
 
 const NAME: &str = "order";
 
-/// Operations that change nothing.
-const READS: [&str; 1] = ["read"];
+/// Operations that return the revision of a read. The `git` workload's `sync` reads after its write, if it has one.
+const READS: [&str; 2] = ["read", "sync"];
 
 pub(super) fn check(operations: &[Operation<'_>]) -> Verdict {
     // Beginnings and ends by time; at each end the highest revision that anybody has been told is known.

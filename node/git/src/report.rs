@@ -46,7 +46,7 @@ impl<V: View> Project<'_, V> {
             ..Branch::default()
         };
         let mut earlier = self.files_of(id)?;
-        let (mut deleted, mut vanished) = (Vec::new(), Vec::new());
+        let (mut deleted, mut vanished, mut unchanged) = (Vec::new(), Vec::new(), None);
         let present: BTreeSet<_> = report
             .files
             .iter()
@@ -66,7 +66,8 @@ impl<V: View> Project<'_, V> {
             };
             let is_unchanged = file.as_ref().is_some_and(|file| file.overlay.work[&id].digest == digest(file));
             let Some(text) = text.as_ref().filter(|_| problem.is_none() && !is_unchanged) else {
-                branch.changes.extend(file.and_then(|file| file.id));
+                branch.changes.extend(file.as_ref().and_then(|file| file.id));
+                unchanged = unchanged.or(file);
                 continue;
             };
             let print = Fingerprint::of(&parse(text).blocks);
@@ -97,6 +98,10 @@ impl<V: View> Project<'_, V> {
         for mut file in earlier.into_values().filter(|file| file.id.is_some_and(|id| !branch.changes.contains(&id))) {
             file.overlay.work.remove(&id);
             self.push(FileUpdate { holds_withdrawn: true, ..file.without_orphans() });
+        }
+        // A deleted report leaves no version to compare. Its withdrawal changes all its files, so one of them will do.
+        if let Some(file) = unchanged.filter(|file| file.id.is_some_and(|id| !self.updated.contains(&id))) {
+            self.push(file.finish());
         }
         self.update.attachments.push((id.key(), (!report.files.is_empty()).then_some(Attached::Branch(branch))));
         Ok(())
@@ -176,12 +181,22 @@ fn overlay(file: &mut File, branch: BranchId, mut work: Work, base: &str, text: 
     work.lines = added.iter().filter_map(|(at, block)| Some((ids[*at]?, hash(&block.print())))).collect();
 
     let (before, on_trunk) = (statuses(&base, &convention), statuses(&document(&file.trunk), &convention));
-    let on_trunk: BTreeMap<_, _> = file.trunk.iter().map(|line| line.id).zip(on_trunk).collect();
-    for ((id, at), status) in ids.into_iter().zip(in_base).zip(statuses(&text, &convention)) {
+    let on_trunk: BTreeMap<_, _> =
+        file.trunk.iter().zip(on_trunk).map(|(line, status)| (line.id, (&line.block, status))).collect();
+    for (((id, at), status), block) in ids.into_iter().zip(in_base).zip(statuses(&text, &convention)).zip(&text.blocks)
+    {
         let is_progress = status != Status::Todo && at.is_none_or(|at| before[at] != status && before[at].is_open());
         let Some(id) = id.filter(|id| is_progress && crate::file::is_real(*id)) else { continue };
+        // The trunk has given the line to other work since the branch started.
+        if on_trunk
+            .get(&id)
+            .zip(at)
+            .is_some_and(|((now, _), at)| !now.resembles(&base.blocks[at]) && !now.resembles(block))
+        {
+            continue;
+        }
         let was_retired = previous.retired.contains(&id) && previous.marks.get(&id) == Some(&status);
-        let is_merged = on_trunk.get(&id).is_some_and(|merged| *merged == status || !merged.is_open());
+        let is_merged = on_trunk.get(&id).is_some_and(|(_, merged)| *merged == status || !merged.is_open());
         work.marks.insert(id, status);
         work.retired.extend((was_retired || is_merged).then_some(id));
     }
@@ -241,4 +256,48 @@ fn statuses(text: &Document, convention: &Convention) -> Vec<Status> {
         .into_iter()
         .map(|facts| facts.and_then(|facts| facts.state).map(status_of).unwrap_or_default())
         .collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use zyflow_api::v1::git_request::Operation;
+    use zyflow_machine::command::{Author, Batch, Body, Command, Extension, Step};
+    use zyflow_machine::id::Revision;
+    use zyflow_machine::outcome::Outcome;
+    use zyflow_machine::{Level, Machine, MapView};
+
+    use super::*;
+
+    fn apply((machine, view): &mut (Machine, MapView), body: Body, step: Option<Step>) -> Outcome {
+        let extension = step.map(|step| {
+            let mut extension = Box::<Extension>::default();
+            extension.steps.push(step);
+            extension
+        });
+        let command = Command { request: None, author: Author { name: "ann".into(), clock_ms: 0 }, body, extension };
+        let batch = Batch { stamped: ClusterTime(1), commands: vec![command] };
+        let Ok(mut effects) = machine.apply(&*view, Revision(machine.revision().0 + 1), &batch);
+        view.commit_effects(&effects);
+        effects.outcomes.remove(0)
+    }
+
+    #[test]
+    fn a_repeated_report_is_stale_if_a_withdrawal_overtakes_it() {
+        let mut node = (Machine::new(), MapView::new());
+        apply(&mut node, Body::RaiseLevel { to: Level::NEWEST }, None);
+        let create = Body::CreateProject { name: "app".into(), files: vec!["tasks.md".into()] };
+        let Outcome::Accepted { created, .. } = apply(&mut node, create, Some(Step::StartWithGit)) else { panic!() };
+        let plan = |(machine, view): &(Machine, MapView), count| {
+            let file = GitFile { path: "tasks.md".into(), text: Some("- [x] Dig\n".into()), ..GitFile::default() };
+            let report = Operation::Report(Report { branch: None, files: vec![file; count] });
+            let project = Project::open(view, machine.revision(), created[0]).unwrap();
+            project.plan(&report, "ann", ClusterTime(1)).unwrap().map(Step::Git)
+        };
+        let commit = |node: &mut _, step| apply(node, Body::Group { bodies: Vec::new() }, step);
+        let first = plan(&node, 1);
+        assert!(matches!(commit(&mut node, first), Outcome::Accepted { .. }));
+        let (repeated, withdrawal) = (plan(&node, 1), plan(&node, 0));
+        assert!(matches!(commit(&mut node, withdrawal), Outcome::Accepted { .. }));
+        assert!(matches!(commit(&mut node, repeated), Outcome::Stale { .. }));
+    }
 }

@@ -193,19 +193,23 @@ fn merge_base(file: &File, new: &Document) -> Vec<Line> {
 /// Notes what the trunk has now, and retires the marks of branches that have reached it.
 fn record(file: &mut File, new: &Document, ids: &[RecordId], milestone: u64) {
     let convention = file.runtime.convention_of(new, &file.overlay.path);
-    let old: BTreeSet<_> = file.trunk.iter().map(|line| line.id).collect();
+    let old: BTreeMap<_, _> = file.trunk.iter().map(|line| (line.id, &line.block)).collect();
     let overlay = &mut file.overlay;
     let (merged, added) = (std::mem::take(&mut overlay.merged), std::mem::take(&mut overlay.added));
-    for (&id, facts) in ids.iter().zip(facts(&new.blocks, &convention)) {
+    for ((&id, block), facts) in ids.iter().zip(&new.blocks).zip(facts(&new.blocks, &convention)) {
         overlay.drafts.remove(&id);
         let Some(status) = facts.map(|facts| facts.state.map(status_of).unwrap_or_default()) else { continue };
         if status.is_open() {
-            let since = added.get(&id).copied().or((!old.contains(&id)).then_some(milestone));
+            let since = added.get(&id).copied().or((!old.contains_key(&id)).then_some(milestone));
             overlay.added.extend(since.filter(|since| *since > 0).map(|since| (id, since)));
         } else {
             overlay.merged.insert(id, merged.get(&id).copied().unwrap_or(milestone));
         }
+        let is_replaced = status.is_open() && old.get(&id).is_some_and(|old| *old != block && !old.resembles(block));
         for work in overlay.work.values_mut() {
+            if is_replaced {
+                work.marks.remove(&id);
+            }
             work.retired.extend(work.marks.get(&id).filter(|mark| **mark == status || !status.is_open()).map(|_| id));
         }
     }

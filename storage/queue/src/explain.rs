@@ -201,7 +201,7 @@ impl Queue {
             Obstacle::Invalid => "has too many dependencies or parents".to_owned(),
             Obstacle::Merged => "is ticked on the trunk".to_owned(),
             Obstacle::Withdrawn(until) => {
-                format!("was ticked a moment ago, and is held back until {}", rfc3339(until.0))
+                format!("has just lost its tick, perhaps to a stash, and is offered again at {}", rfc3339(until.0))
             }
             Obstacle::Status { of }
                 if of.id == task.id

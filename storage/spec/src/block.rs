@@ -4,6 +4,7 @@
 //! text on demand; nothing is stored beside the text that could disagree with it.
 
 use std::borrow::Cow;
+use std::collections::BTreeSet;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
@@ -159,6 +160,16 @@ impl Block {
     #[must_use]
     pub fn plain_title(&self) -> Cow<'_, str> {
         naming::plain_title(self)
+    }
+
+    /// Whether two titles describe the same work: they share over half of the shorter one's words.
+    #[must_use]
+    pub fn resembles(&self, other: &Self) -> bool {
+        let titles = [self, other].map(|block| block.plain_title().to_lowercase());
+        let [ours, theirs] = titles.each_ref().map(|title| {
+            title.split(|c: char| !c.is_alphanumeric()).filter(|word| !word.is_empty()).collect::<BTreeSet<_>>()
+        });
+        ours == theirs || 2 * ours.intersection(&theirs).count() > ours.len().min(theirs.len())
     }
 
     /// Columns of blanks in front; a tab goes to the next multiple of four.

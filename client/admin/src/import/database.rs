@@ -373,7 +373,7 @@ mod tests {
             ("UPDATE tasks SET priority = 'urgent'", "task 1: its priority \"urgent\" is unknown"),
             ("UPDATE tasks SET title = CAST(x'636166e9' AS TEXT)", "task 1: its `title` isn't UTF-8"),
             ("UPDATE tasks SET tags = '[\"a'", "task 1: its `tags` is not a JSON array"),
-            ("UPDATE tasks SET due_date = 'next tuesday'", "task 1: the due date \"next tuesday\" is no day"),
+            ("UPDATE tasks SET due_date = 'next tuesday'", "task 1: the due date \"next tuesday\" is invalid"),
             ("CREATE TABLE changes AS SELECT 'a' AS id, 'frozen' AS status", "change a: its status \"frozen\""),
         ] {
             let folder = tempfile::TempDir::new().unwrap();

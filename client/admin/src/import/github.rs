@@ -205,7 +205,7 @@ mod tests {
         assert_eq!(said("a,b\n1,2\n"), "a.csv, line 1: there is no column `Title` among a, b; nothing was imported");
         assert!(said("Title,State\nRank\n").starts_with("a.csv, line 2: "));
         assert!(said("Title,Number\nA,1\nB,1\n").contains("line 3: it has gh-1 again"));
-        assert!(said("Title,Due\nA,01/02/2026\n").contains("line 2: the due date \"01/02/2026\" is no day"));
+        assert!(said("Title,Due\nA,01/02/2026\n").contains("line 2: the due date \"01/02/2026\" is invalid"));
         assert!(said("Title,Labels\nA,b\u{7}\n").contains("line 2: the label \"b\\u{7}\" has a control character"));
     }
 

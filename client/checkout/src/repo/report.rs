@@ -150,6 +150,9 @@ impl<L: Link> Session<L> {
         let content: Vec<_> = files.iter().map(|file| (&file.path, &file.base, &file.text)).collect();
         let digest = digest(&(content, self.trunk.relation == Relation::Diverged));
         let digest = if files.is_empty() || self.is_colleagues(source, base, digest)? { 0 } else { digest };
+        if digest != 0 {
+            self.check_public(source, base)?;
+        }
         let summary =
             Summary { digest, files: files.iter().map(|file| (file.path.clone(), file.problem.clone())).collect() };
         match Action::of(source, digest, self.stored_for(&source.name)) {
@@ -183,6 +186,24 @@ impl<L: Link> Session<L> {
         let (id, clone) = (self.marker.branch_id(&name), self.marker.clone.clone());
         let branch = Some(v1::Branch { id, clone, name, pushed_to, tip, digest, ..v1::Branch::default() });
         self.send(Operation::Report(Report { branch, files })).await
+    }
+
+    /// Refuses a first report that would reveal a private branch, such as that of a detached HEAD on it.
+    fn check_public(&self, source: &Source, base: &str) -> Result<()> {
+        if source.tip.is_empty() || !source.pushed_to.is_empty() || self.stored_for(&source.name).is_some() {
+            return Ok(());
+        }
+        for name in &self.snapshot.private {
+            if let Some(private) = self.snapshot.refs.get(&format!("refs/heads/{name}"))
+                && let Some(shared) = self.git.find(&["merge-base", &source.tip, &private.commit])?
+                && !self.git.is_ancestor(&shared, base)?
+            {
+                return Err(Error::Waiting(format!(
+                    "not reported until pushed, as it has commits of the private branch `{name}`"
+                )));
+            }
+        }
+        Ok(())
     }
 
     /// Whether the source only contains fetched work of another person or clone.

@@ -131,15 +131,15 @@ impl<L: Link> Session<L> {
         let advice = if self.snapshot.is_shallow {
             "This clone is shallow: run `git fetch --unshallow`".to_owned()
         } else {
-            format!("After a force push, {RESET}")
+            format!("If a force push has removed that commit, {RESET}")
         };
         Ok(match self.trunk.relation {
             Relation::Same | Relation::Ahead | Relation::Replaces => default
                 .as_ref()
                 .filter(|default| *default != branch && !self.record.is_chosen)
                 .map(|default| format!("the trunk is `{branch}`, but the remote's default is `{default}`: choose with `{choose} BRANCH`")),
-            Relation::Behind => Some(format!("fetch needed: `{branch}` is behind {commit}. {advice}")),
-            Relation::FetchNeeded => Some(format!("fetch needed: this clone lacks {commit}. {advice}")),
+            Relation::Behind => Some(format!("fetch needed: `{branch}` is behind {commit}; run `git fetch`. {advice}")),
+            Relation::FetchNeeded => Some(format!("fetch needed: this clone lacks {commit}; run `git fetch`. {advice}")),
             Relation::Foreign => Some(format!("this clone only reports, as the trunk is in {repository}. If it has moved here, {RESET}")),
             Relation::Diverged => return Err(format!("merges wait, as `{branch}` doesn't descend from {commit}. {advice}")),
             Relation::Unrelated => return Err(format!("nothing is synced: this repository is unrelated to {repository}. If the project has moved here, {RESET}")),

@@ -56,8 +56,14 @@ impl<L: Link> Worktree<L> {
         if !session.record.is_partial {
             session.advance().await?;
         }
-        let reason =
-            || session.trunk_status().err().unwrap_or_else(|| format!("the branch `{}` is private", self.tree.branch));
+        let reason = || {
+            session.trunk_status().err().unwrap_or_else(|| {
+                format!(
+                    "the branch `{}` is private: edit the file directly, or run `zyflow branches private --off`",
+                    self.tree.branch
+                )
+            })
+        };
         let source = session.sources().remove(&self.tree.branch).ok_or_else(|| Error::Waiting(reason()))?;
         session.report(&source, session.merge_base(&source)?.as_deref()).await.map(drop)
     }

@@ -90,7 +90,10 @@ pub async fn dismiss(caller: &Caller, project: &str, name: &str) -> Result<Branc
         ));
     }
     let report = reports.pop().ok_or_else(|| {
-        Failure::new(Code::NotFound, format!("{project} has no report of `{name}`: see `zyflow branches`"))
+        Failure::new(
+            Code::NotFound,
+            format!("project `{project}` has no unmerged work on branch `{name}`: see `zyflow branches`"),
+        )
     })?;
     caller.confirm(&format!("Dismiss the unmerged work of {} on `{}`?", report.person, report.name))?;
     call(caller, project, Operation::End(End { branch: report.id, ending: v1::Ending::Dismissed.into() })).await?;

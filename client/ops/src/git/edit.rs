@@ -22,6 +22,8 @@ pub(crate) struct Edits {
     /// Opened and locked by the first edit.
     worktree: Option<(Box<Worktree>, v1::Site)>,
     files: BTreeMap<String, LocalFile>,
+    /// The last change that was asked for comes from git, and belongs to this worktree's project.
+    is_tracked: bool,
 }
 
 /// A worktree's version of a change.
@@ -52,6 +54,7 @@ impl Edits {
         text: &Text,
         task: RecordId,
     ) -> Result<Option<&mut LocalFile>> {
+        self.is_tracked = false;
         if local_project(caller).as_ref() != Some(&text.change.project) {
             return Ok(None);
         }
@@ -65,6 +68,7 @@ impl Edits {
         let Some((worktree, site)) = &self.worktree else { return Ok(None) };
         let context = Box::pin(queue::context_at(caller, task, Some(site.clone()))).await?;
         let Some(path) = context.and_then(|context| context.git_path) else { return Ok(None) };
+        self.is_tracked = true;
         Ok(match self.files.entry(path.clone()) {
             Entry::Occupied(file) => Some(file.into_mut()),
             Entry::Vacant(slot) => worktree.read(&path).map_err(failure)?.map(|original| {
@@ -72,6 +76,11 @@ impl Edits {
                 slot.insert(LocalFile { path, lines, convention: text.text.convention.clone(), original })
             }),
         })
+    }
+
+    /// Whether the last task that was asked for should have been in this worktree.
+    pub(crate) fn expected_task(&self) -> bool {
+        self.is_tracked
     }
 
     /// Writes the files, and restores them if `commit` fails. Nothing is reported in between.
@@ -154,7 +163,7 @@ impl LocalFile {
     }
 }
 
-fn identify(text: &str, cluster: &[Known<RecordId>]) -> Vec<Known<RecordId>> {
+pub(super) fn identify(text: &str, cluster: &[Known<RecordId>]) -> Vec<Known<RecordId>> {
     let document = parse_known(text, cluster);
     let ids = align(cluster, &document)
         .into_iter()

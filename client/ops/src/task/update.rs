@@ -231,6 +231,11 @@ impl Plan<'_> {
             patch.status = Some(Status::Review);
             true
         } else {
+            if finishes && self.edits.expected_task() {
+                warning.get_or_insert_with(|| {
+                    "this worktree lacks the task, so only the cluster was changed: see `zyflow apply`".to_owned()
+                });
+            }
             false
         };
         if awaits_merge && is_others && has_strict_claims(caller, &file.change.project).await? {

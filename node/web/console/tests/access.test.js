@@ -87,7 +87,10 @@ describe('access', () => {
     assert.match(decodeURIComponent(answer['grpc-message']), /a session works over HTTP only/);
     const file = cluster.file(1, 'add-login');
     for (const line of [`change create a/tasks.md --project demo --from ${file}`, `spec check ${file}`, 'checkout list']) {
-      assert.match((await (await post('/api/command', line.split(' '), bearer(admin))).json()).error, /this command isn't available over HTTP/);
+      assert.match(
+        (await (await post('/api/command', line.split(' '), bearer(admin))).json()).error,
+        /this command isn't available over HTTP/,
+      );
     }
     assert.equal(await status(member, '--author bob task comment add-login#1.1 hello'), 200);
     assert.equal((await cluster.zyflow('task', 'comment', 'add-login#1.1')).items[0].author, 'ann');

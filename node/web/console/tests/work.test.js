@@ -41,6 +41,27 @@ describe('work in the console', () => {
     await sees(card(ann, 'Sow'), 'Ready');
   });
 
+  it('shows who has finished a task on which branch', async () => {
+    const folder = `${cluster.folder}/shop`;
+    const git = (...words) => run('git', ['-C', folder, '-c', 'user.name=dev', '-c', 'user.email=dev@example.com', ...words]);
+    const titles = ['List the products', 'Store the cart', 'Send the receipt', 'Show the total (depends on 1.2)', 'Search by name'];
+    const tick = (count) =>
+      fs.writeFileSync(`${folder}/tasks.md`, titles.map((title, at) => `- [${at < count ? 'x' : ' '}] 1.${at + 1} ${title}\n`).join(''));
+    fs.mkdirSync(folder);
+    tick(1);
+    for (const command of ['init -b main', 'add .', 'commit -m plan', 'switch -c cart']) await git(...command.split(' '));
+    await cluster.zyflow('project', 'create', 'shop', '--workflow', 'git');
+    await cluster.zyflow('checkout', 'add', folder, '--project', 'shop');
+    const ann = await browser.signIn(cluster, 'ann', { query: 'project=shop' });
+    await sees(card(ann, 'Store'), 'Ready');
+    await cluster.as('ann', 'task', 'claim', 'tasks.md#1.3', '--project', 'shop');
+    tick(2);
+    await sees(card(ann, 'Store'), 'finished by dev on cart, not merged');
+    // The README's picture.
+    await ann.setViewportSize({ width: 1360, height: 420 });
+    await inspect(ann, 'branches');
+  });
+
   it('reaches the other browser and the files, by mouse and by keys', async () => {
     const [ann, bob] = await boards('moves', ['Paint the fence', 'Mow the lawn'], 'ann', 'bob');
     await card(ann, 'Paint').dragTo(column(ann, 'done'));

@@ -199,7 +199,7 @@ fn a_certificate_is_renewed_for_its_holder_with_its_key_for_as_long() {
     assert!(refused(&good, &request(&another)).contains("another key"));
     let foreign = made_by_hand(&other, &key, name, uri, (DAY, 9 * DAY));
     assert!(refused(&foreign, &request(&key)).contains("another CA"));
-    assert!(refused(b"nothing", &request(&key)).contains("no certificate"));
+    assert!(refused(b"nothing", &request(&key)).contains("is unreadable"));
     for at in [40, good.len() / 2, good.len() - 3] {
         let mut bad = good.clone();
         bad[at] ^= 1;

@@ -210,7 +210,7 @@ fn whatever_is_not_documented_is_refused_with_the_reason() {
         ("UPDATE tasks SET labels = 'a, b'", "JSON array"),
         ("UPDATE tasks SET title = 'a' || char(10) || 'b'", "one line"),
         ("INSERT INTO tasks (title) VALUES ('x')", "has change and title"),
-        ("INSERT INTO tasks (change, title) VALUES ('9.9', 'x')", "change 9.9 isn't there"),
+        ("INSERT INTO tasks (change, title) VALUES ('9.9', 'x')", "change 9.9 doesn't exist"),
         ("INSERT INTO comments (text) VALUES ('x')", "has task and text"),
     ];
     let told = cases.map(|(script, reason)| (script, reason, refusal(&node, script)));

@@ -70,7 +70,7 @@ fn a_pause_that_may_be_over_is_no_reason() {
         let bench = Bench::new(&node);
         let (checkout, handle) = bench.checkout(bench.root());
         let number = handle.resume();
-        for (asked, reason) in [(number - 1, "it is still being looked at"), (number, "a merge is under way")] {
+        for (asked, reason) in [(number - 1, "it is still being scanned"), (number, "a merge is under way")] {
             checkout.status.send_modify(|status| {
                 (status.asked, status.paused) = (asked, Some("a merge is under way".to_owned()));
             });
