@@ -41,6 +41,7 @@ scenarios! { INIT =>
     a_tick_does_not_pass_to_a_task_that_replaces_it
     a_renamed_trunk_is_named_and_followed
     a_shallow_or_unrelated_clone_marks_nothing_done
+    the_copies_are_written_outside_the_worktree_if_possible
     the_merge_driver_resolves_neighbouring_ticks_only
 }
 

@@ -36,6 +36,15 @@ pub(crate) use system::{
     is_no_link_here, is_out_of_watches, is_refused_link, open_beneath, open_folder, remote_file_system, sync_folder,
 };
 
+#[cfg(unix)]
+pub(crate) use std::os::unix::fs::symlink as link_folder;
+
+/// Windows needs a privilege for symbolic links.
+#[cfg(not(unix))]
+pub(crate) fn link_folder(_target: &Path, _link: &Path) -> io::Result<()> {
+    Err(io::ErrorKind::Unsupported.into())
+}
+
 /// Whether a process that can be seen has a file open for writing: no where nobody can be seen.
 #[cfg(target_os = "linux")]
 pub(crate) use linux::is_open_for_writing;

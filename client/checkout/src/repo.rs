@@ -53,7 +53,7 @@ type Result<T> = std::result::Result<T, Error>;
 /// Removes what a checkout has left in a repository.
 pub fn forget(root: &std::path::Path) {
     if let Some(marker) = Marker::find(root).filter(|marker| marker.root == root)
-        && let Err(error) = marker.remove().and_then(|()| copies::remove(root))
+        && let Err(error) = marker.remove().and_then(|()| copies::remove(&marker))
     {
         tracing::warn!(root = %root.display(), %error, "the files of the git workflow can't be removed");
     }

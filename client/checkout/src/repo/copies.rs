@@ -1,41 +1,39 @@
 //! Read-only copies of the live plan, in a folder that ignores itself.
 
+mod folder;
+
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
-use std::io::{self, Write as _};
-use std::path::Path;
+use std::io;
 
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::record::Status;
 
 use super::worktree::replace;
-use super::{COPIES, Plumbing, Result};
+use super::{Marker, Result};
 use crate::beneath::Root;
 use crate::globs::Globs;
-use crate::{Cluster, Config, FilePath, Touched};
+use crate::{Cluster, FilePath, Touched};
+
+pub(super) use folder::remove;
 
 #[derive(Debug, Default)]
 pub(super) struct Copies {
     /// The revision that the copies show, or `None` if all must be checked.
     revision: Option<Revision>,
     paths: BTreeSet<String>,
+    /// The identity of the folder that has them.
+    folder: Option<String>,
 }
 
 impl Copies {
-    pub(super) fn update(&mut self, cluster: &impl Cluster, config: &Config) -> Result<()> {
-        let Some((project, _)) = cluster.project(&config.project)? else { return Ok(()) };
-        let (checkout, folder) = (Root::open(&config.root)?, config.root.join(COPIES));
-        let is_ignored = || folder.join(".gitignore").is_file();
-        if !is_ignored() {
-            // `git stash pop` fails if a file that `git stash --all` took exists again.
-            if is_stashed(&Plumbing::new(&config.root))? {
-                return Ok(());
-            }
-            checkout.make_folder(COPIES)?.0.create_new(".gitignore")?.write_all(b"*\n")?;
+    pub(super) fn update(&mut self, cluster: &impl Cluster, marker: &Marker) -> Result<()> {
+        let Some((project, _)) = cluster.project(&marker.project)? else { return Ok(()) };
+        let Some(folder) = folder::prepare(marker)? else { return Ok(()) };
+        if Root::identity_at(&folder) != self.folder {
             self.revision = None;
         }
-        // This refuses a link, which could lead to files that are not copies.
-        checkout.folder(COPIES)?;
+        let is_ignored = || folder.join(".gitignore").is_file();
         let (root, revision) = (Root::open(&folder)?, *cluster.applied().borrow());
         let (touched, revision) = match self.revision.map_or(Touched::Unknown, |since| cluster.touched(since)) {
             Touched::Changes { changes, up_to } if changes.is_empty() => {
@@ -68,13 +66,9 @@ impl Copies {
         for path in self.paths.difference(&paths).filter_map(|path| FilePath::parse(path).ok()) {
             or_absent(root.folder_of(&path).and_then(|folder| folder.unlink(path.split().1)))?;
         }
-        *self = Self { revision: Some(revision), paths };
+        *self = Self { revision: Some(revision), paths, folder: root.identity().ok() };
         Ok(())
     }
-}
-
-pub(super) fn remove(root: &Path) -> io::Result<()> {
-    or_absent(Root::open(root)?.folder(COPIES).and_then(|_| fs_err::remove_dir_all(root.join(COPIES))))
 }
 
 pub(super) fn or_absent(result: io::Result<()>) -> io::Result<()> {
@@ -102,9 +96,4 @@ fn make_read_only(file: &cap_std::fs::File) -> io::Result<()> {
     let mut permissions = file.metadata()?.permissions();
     permissions.set_readonly(cfg!(unix));
     file.set_permissions(permissions)
-}
-
-fn is_stashed(git: &Plumbing) -> Result<bool> {
-    let names = git.run(&["stash", "list", &format!("--format=%H^3:./{COPIES}/.gitignore")])?;
-    Ok(git.objects(&names.lines().collect::<Vec<_>>())?.iter().any(Option::is_some))
 }

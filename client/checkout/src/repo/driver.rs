@@ -153,7 +153,7 @@ impl<C: Cluster> Driver<C> {
         if (is_poll || is_asked) && self.config.policy != WritePolicy::Off {
             self.status.remembers = self
                 .copies
-                .update(&*self.cluster, &self.config)
+                .update(&*self.cluster, &passes.session.marker)
                 .err()
                 .map(|error| format!("{COPIES} is not up to date: {error}"));
         }
