@@ -346,7 +346,7 @@ gate_tools() {
 check_sources() {
   cargo fmt --all --check
   "$console/node_modules/.bin/prettier" --check --log-level warn "$console"/{src,tests}
-  shellcheck x .ci/run deploy/rocksdb-cxx deploy/tools.sh deploy/rustc-optimized tests/http_api/outside_tools.sh
+  shellcheck x .ci/run deploy/rocksdb-cxx deploy/tools.sh deploy/rustc-optimized tests/http_api/outside_tools.sh tests/src/team.sh
   cargo deny --log-level warn check bans licenses sources
   (cd deploy/monitoring && promtool test rules alerts.test.yml)
 }

@@ -39,6 +39,7 @@ fails() {
     printf '%s\n' "$output" | has "$pattern"
 }
 
+# shellcheck disable=SC2120 # The scenarios pass arguments.
 tasks() { zyflow task list --project app "$@"; }
 id_of() { tasks | awk "/ $1/ { print \$1 }"; }
 

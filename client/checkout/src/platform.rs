@@ -41,7 +41,7 @@ pub(crate) use std::os::unix::fs::symlink as link_folder;
 
 /// Windows needs a privilege for symbolic links.
 #[cfg(not(unix))]
-pub(crate) fn link_folder(_target: &Path, _link: &Path) -> io::Result<()> {
+pub(crate) fn link_folder(_target: impl AsRef<Path>, _link: impl AsRef<Path>) -> io::Result<()> {
     Err(io::ErrorKind::Unsupported.into())
 }
 

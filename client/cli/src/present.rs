@@ -96,7 +96,7 @@ async fn reword(caller: &Caller, data: &Data, now: ClusterTime, value: &mut Valu
         Data::Principal(_) => name_kind(value),
         Data::Principals(all) => *value = all.iter().map(principal).collect(),
         Data::Confirmed(_) => {
-            *value = json!({ "now": "permissions are confirmed: the cluster serves all users again" })
+            *value = json!({ "now": "permissions are confirmed: the cluster serves all users again" });
         }
         Data::OwnPermissions(own) => {
             value["role"].take();

@@ -33,6 +33,7 @@ const PHRASES: &[(&str, &str)] = &[
 
 impl Reject {
     /// The message to show to a user.
+    #[must_use]
     pub fn message(&self) -> String {
         PHRASES.iter().fold(self.to_string(), |text, (frozen, shown)| text.replace(frozen, shown))
     }

@@ -72,7 +72,7 @@ fn link(marker: &Marker, root: &Root, git: &Root) -> io::Result<()> {
     let staged = marker.common.join("zyflow").join(&name);
     or_absent(fs::remove_dir_all(&staged))?;
     make(git, &format!("zyflow/{name}"), LINK_RULES)?;
-    platform::link_folder(&marker.common.join(store(marker)), &staged.join("live"))?;
+    platform::link_folder(marker.common.join(store(marker)), staged.join("live"))?;
     platform::rename_new(git.folder("zyflow")?.dir(), &name, root.folder("")?.dir(), PARENT)
         .inspect_err(|_| drop(fs::remove_dir_all(&staged)))
 }
