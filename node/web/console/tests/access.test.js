@@ -161,7 +161,7 @@ describe('access', () => {
     async function agent(headers) {
       const client = new Client({ name: 'test', version: '1' });
       await client.connect(new StreamableHTTPClientTransport(new URL(`${cluster.url(2)}/mcp`), { requestInit: { headers } }));
-      assert.equal((await client.listTools()).tools.length, 5);
+      assert.equal((await client.listTools()).tools.length, 6);
       return async (name, given) => (await client.callTool({ name, arguments: given })).content[0].text;
     }
     await assert.rejects(agent({}), /aren't signed in/);

@@ -126,7 +126,7 @@ describe('work in the console', () => {
     await cluster.kill(1);
     await sees(cy, 'The connection is lost');
     await press(cy, 'Send');
-    await sees(cy, "The node doesn't answer");
+    await sees(cy, "The node isn't responding");
     await inspect(cy, 'node-down-task');
     await cluster.zyflow('task', 'comment', 'drafts#1.1', 'Said meanwhile');
     await view(bob, 'nodes');
