@@ -105,6 +105,7 @@ async fn a_worker_claims_and_finishes_a_task_and_the_file_follows() -> anyhow::R
         json!({ "change": file, "title": "--help me", "priority": "high", "labels": ["-x"], "due": "2027-01-31" });
     let id = string(&api.ok("POST /tasks", new).await?["id"]);
     let claimed = api.ok("POST /claims", json!({ "change": "api", "holder": "bot" })).await?;
+    let then = api.get(&format!("/tasks/{}", string(&claimed["id"]))).await?;
     assert_eq!([&claimed["id"], &claimed["status"], &claimed["claim"]["holder"]], [&*id, "in-progress", "bot"]);
     api.fails(&format!("PUT /tasks/{id}/claim"), json!({}), "409 E-CLAIMED").await?;
 
@@ -116,6 +117,7 @@ async fn a_worker_claims_and_finishes_a_task_and_the_file_follows() -> anyhow::R
     assert!(api.ok(&format!("DELETE /tasks/{id}/claim?holder=bot"), Value::Null).await?["claim"].is_null());
     let past = api.get(&format!("/tasks/{id}?at={}", claimed["version"])).await?;
     assert_eq!(past["status"], "in-progress");
+    assert_eq!(past, then);
     for (field, value) in past.as_object().into_iter().flatten() {
         assert_eq!(*value, claimed[field], "{field}");
     }
