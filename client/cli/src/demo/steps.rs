@@ -159,8 +159,18 @@ impl Demo {
     /// What the file doesn't show is as it was set, whatever was saved around it: note and progress of every task that is there.
     async fn check_notes(&self, commanded: &Commanded, account: &Account) -> anyhow::Result<()> {
         let tasks = self.tasks().await?;
+        let conflicts = self.cluster.client().conflicts(linearizable(), None, None, true).await?.value;
         for (id, noted) in commanded.notes.iter().filter(|(_, noted)| account.shown.contains(&noted.task)) {
             let task = tasks.iter().find(|task| task.block.id.to_string() == *id);
+            // An editor deleted this task. Its token remains on a duplicate that one of its conflicts records.
+            let is_duplicated = conflicts.iter().map(|found| &found.row.record).any(|conflict| {
+                conflict.block.is_some_and(|block| block.to_string() == *id)
+                    && conflict.base.is_none()
+                    && conflict.spec.as_ref().is_some_and(|line| line.contains(&noted.task))
+            });
+            if task.is_none() && account.back.contains(&noted.task) && is_duplicated {
+                continue;
+            }
             let fields = task.and_then(|task| task.block.record.task.as_ref());
             let fields = fields.with_context(|| format!("task {id} with {} is shown under another id", noted.task))?;
             ensure!(fields.note.value == noted.note, "the note {} of task {id} is lost", noted.note);
