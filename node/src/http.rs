@@ -2,7 +2,7 @@
 //! so, metrics take a token as well.
 //!
 //! `/healthz` says whether the process should be restarted: once a part of it has failed for good. `/readyz` says whether it should be sent
-//! requests: not while it has heard of no majority behind a leader for an election timeout. Neither asks other nodes, so a slow peer never makes this node look ill.
+//! requests: only while a write can commit. Neither asks other nodes, so a slow peer never makes this node look ill.
 
 pub(crate) mod console;
 pub(crate) mod port;

@@ -460,10 +460,9 @@ impl Probe for NodeProbe {
 
     fn unready(&self) -> Option<String> {
         let status = self.consensus.status();
-        match (&status.fatal, status.leader) {
+        match (&status.fatal, status.write_obstacle) {
             (Some(reason), _) => Some(format!("failed: {reason}")),
-            (None, None) => Some("no leader with a quorum is known".to_owned()),
-            (None, Some(_)) => self.keys.lacks(),
+            (None, obstacle) => obstacle.or_else(|| self.keys.lacks()),
         }
     }
 }

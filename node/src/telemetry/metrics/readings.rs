@@ -125,6 +125,7 @@ impl Readings {
                 "1 if there is a leader with a quorum, otherwise 0",
                 bit(status.leader.is_some()),
             ),
+            ("zyflow_raft_can_commit", "1 if a write can commit, otherwise 0", bit(status.write_obstacle.is_none())),
             ("zyflow_log_last_index", "Last index in the log", number(status.last_log_index)),
             ("zyflow_log_committed_index", "Last index known to be committed", number(status.committed)),
             ("zyflow_applied_revision", "Last index applied in memory", number(status.applied)),
