@@ -33,6 +33,14 @@ pub fn router(probe: Arc<dyn Probe>) -> Router {
         .with_state(probe)
 }
 
+/// For load balancers, on the console's port. The reasons, which can name files and addresses, are left out.
+fn public_router(probe: Arc<dyn Probe>) -> Router {
+    Router::new()
+        .route("/healthz", get(async |probe| healthy(probe).await.status()))
+        .route("/readyz", get(async |probe| ready(probe).await.status()))
+        .with_state(probe)
+}
+
 async fn metrics(State(probe): State<Arc<dyn Probe>>, headers: HeaderMap) -> Response {
     let shown = headers.get(header::AUTHORIZATION).and_then(|value| value.to_str().ok());
     match probe.refuse(shown.and_then(|shown| shown.strip_prefix("Bearer "))) {

@@ -41,13 +41,13 @@ pub(crate) async fn run(shared: Arc<Shared>, mut stop: watch::Receiver<bool>) {
 async fn campaign_when_due(shared: &Shared) -> Result<(), Fatal<TypeConfig>> {
     let (config, raft) = (&shared.config, &shared.raft);
     let (mut leadership, saved) = (shared.leadership(), raft.watch_vote_progress());
-    let (mut timer, mut votes) = (Timer::new(Instant::now()), None);
+    let (mut timer, mut last_seen) = (Timer::new(Instant::now()), None);
     loop {
         // This waits while a vote is being saved.
         let (vote, touched) = raft.with_raft_state(|state| (*state.vote_ref(), state.vote_last_modified())).await?;
         let (now, silence) = (Instant::now(), touched.map(|touched| touched.elapsed()).unwrap_or_default());
         let current = (vote, saved.get());
-        match votes.replace(current) {
+        match last_seen.replace(current) {
             Some(old) if old != current => timer.vote_saved(now, silence, old.0.leader_id.term != vote.leader_id.term),
             _ if shared.write_obstacle().is_none() => timer.reset_backoff(),
             _ => {}

@@ -163,9 +163,9 @@ impl Cluster {
                 let body = Body::CreateProject { name: "p".to_owned(), files: Vec::new() };
                 let author = Author { name: "sim".to_owned(), clock_ms: 0 };
                 let command = Command { request: None, author, body, extension: None };
-                let (reply, replied) = oneshot::channel();
+                let (reply, outcome) = oneshot::channel();
                 machine.ask(Ask::Propose { command, patience: limit, reply });
-                replies.push((machine.id, replied));
+                replies.push((machine.id, outcome));
             }
             (0..WRITE_TICKS).try_for_each(|_| self.step())?;
             if replies.iter_mut().any(|(node, reply)| nodes.contains(node) && matches!(reply.try_recv(), Ok(Ok(_)))) {
