@@ -2,7 +2,6 @@
 
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
-use std::sync::OnceLock;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -25,8 +24,6 @@ pub struct Context {
     pub(super) global: Global,
     /// The revision that `--at` means; see [`Context::pin`].
     pub(super) at: Option<Revision>,
-    /// The first client of the command, whose connection the upkeep of the profile reuses.
-    used: OnceLock<Client>,
 }
 
 impl Context {
@@ -37,7 +34,7 @@ impl Context {
             Some(Moment::Revision(revision)) => Some(*revision),
             Some(Moment::Time(_) | Moment::Point(_)) | None => None,
         };
-        Self { global, at, used: OnceLock::new() }
+        Self { global, at }
     }
 
     /// Asks the cluster which revision `--at` means, where it is a time or a rollback point: all reads of a command see that one.
@@ -90,7 +87,6 @@ impl Context {
     pub(super) fn client(&self) -> Result<Client, Failure> {
         let client = Client::new(&self.profile()?)?;
         client.prefer(self.node()?.unwrap_or(0))?;
-        self.used.get_or_init(|| client.clone());
         Ok(client)
     }
 
@@ -138,17 +134,11 @@ impl Context {
     pub(super) async fn renew_certificate(&self) {
         let Ok(profile) = self.profile() else { return };
         if zyflow_sdk::renewal::is_due(&profile)
-            && let Ok(client) = self.used.get().cloned().map_or_else(|| self.client(), Ok)
+            && let Ok(client) = self.client()
         {
             // A courtesy: the command has done its work.
             let renewing = zyflow_sdk::renewal::renew(&client, &profile, RENEWAL_DEADLINE);
             let _ = tokio::time::timeout(RENEWAL_DEADLINE, renewing).await;
-        }
-    }
-
-    pub(super) async fn learn_endpoints(&self) {
-        if let (Some(client), Ok(path)) = (self.used.get(), self.profile_path()) {
-            zyflow_sdk::endpoints::refresh(client, &path, RENEWAL_DEADLINE).await;
         }
     }
 
@@ -188,7 +178,7 @@ impl Context {
 }
 
 /// Asks a yes-or-no question at the terminal, and fails unless the answer is yes.
-pub(crate) fn ask(question: &str) -> Result<(), Failure> {
+fn ask(question: &str) -> Result<(), Failure> {
     let refused = |reason: &str| Err(Failure::new(Code::Usage, format!("{question} {reason}")));
     if !(std::io::stdin().is_terminal() && std::io::stderr().is_terminal()) {
         return refused("Nothing was done, because there is no terminal to prompt on: confirm it with --yes");

@@ -102,9 +102,11 @@ async fn follow_each_other(cluster: &DevCluster, globs: &[String], own: &Path, b
         let request = v1::CheckoutAddRequest {
             path: path.clone(),
             project: PROJECT.to_owned(),
+            take: None,
             policy: Some(v1::WritePolicy::Always.into()),
-            allowed: globs.to_vec(),
-            ..Default::default()
+            convention: None,
+            folder: None,
+            only_policy: false,
         };
         let add = |mut admin: AdminClient<_>| async move { admin.checkout_add(request).await };
         client.admin(0, WITHIN, add).await?;

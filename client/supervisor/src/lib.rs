@@ -26,7 +26,7 @@ use zyflow_crypto::LocalKey;
 
 pub use census::Census;
 pub use disk::ask_disk;
-use list::{Binding, List};
+use list::{Binding, List, Policy};
 
 /// Checkouts on one machine: each costs a thread's share of inotify and a scan a minute.
 const CHECKOUTS_MAX: usize = 256;
@@ -134,8 +134,7 @@ pub enum CheckoutsError {
     },
 }
 
-struct Running<C> {
-    cluster: Arc<C>,
+struct Running {
     binding: Binding,
     handle: Handle,
     stop: CancellationToken,
@@ -143,11 +142,11 @@ struct Running<C> {
 }
 
 /// All checkouts of a machine.
-pub struct Checkouts<H: Home> {
+pub struct Checkouts<H> {
     home: Arc<H>,
     list: List,
     runtime: Runtime,
-    running: Mutex<BTreeMap<PathBuf, Running<H::Cluster>>>,
+    running: Mutex<BTreeMap<PathBuf, Running>>,
     /// What was counted last.
     census: parking_lot::Mutex<Census>,
 }
@@ -174,12 +173,7 @@ impl<H: Home> Checkouts<H> {
     }
 
     /// Starts an engine, once the one that it replaces has ended.
-    fn spawn(
-        &self,
-        binding: Binding,
-        take: Option<Take>,
-        replaced: Option<Running<H::Cluster>>,
-    ) -> Running<H::Cluster> {
+    fn spawn(&self, binding: Binding, take: Option<Take>, replaced: Option<Running>) -> Running {
         let (cluster, config) = self.home.open(&binding);
         let config = Config {
             root: binding.root.clone(),
@@ -190,8 +184,7 @@ impl<H: Home> Checkouts<H> {
             convention: binding.convention.clone(),
             ..config
         };
-        let cluster = Arc::new(cluster);
-        let (checkout, handle) = Checkout::new(config, Arc::clone(&cluster));
+        let (checkout, handle) = Checkout::new(config, Arc::new(cluster));
         if let Some(replaced) = &replaced {
             replaced.stop.cancel();
             if replaced.handle.is_paused() {
@@ -211,7 +204,7 @@ impl<H: Home> Checkouts<H> {
             };
             checkout.keep_running(stopped, may_begin).await;
         });
-        Running { cluster, binding, handle, stop, task }
+        Running { binding, handle, stop, task }
     }
 
     /// Binds a folder and starts its engine. `before` runs once nothing is in the way, and before anything is stored of the binding; it is
@@ -247,62 +240,22 @@ impl<H: Home> Checkouts<H> {
         Ok(())
     }
 
-    /// Gives the checkout that is bound as `root` another policy, and more allowed patterns. Its sync state stays.
+    /// Gives the checkout that is bound as `root` another policy. It keeps what it has agreed on with the cluster.
     ///
     /// # Errors
     /// Where it isn't bound, or the list can't be written.
-    pub async fn reconfigure(&self, root: &Path, wishes: answers::Wishes) -> Result<(), CheckoutsError> {
-        let edit = |binding: &mut Binding| {
-            binding.policy = wishes.policy;
-            for glob in wishes.allowed {
-                let allowed = binding.terms.allowed.get_or_insert_default();
-                allowed.extend((!allowed.contains(&glob)).then_some(glob));
-            }
-        };
-        self.update(root, true, edit).await
-    }
-
-    /// Gives bindings the new names of their projects, and older bindings their projects' ids.
-    pub async fn follow_projects(&self) {
-        let outdated = |Running { binding, cluster, handle, .. }: &Running<H::Cluster>| {
-            let (id, project) = cluster.project(&binding.project).ok()??;
-            let is_renamed = project.name != binding.project;
-            // A checkout that doesn't run may be connected to another cluster.
-            let is_running = || {
-                Some(handle.status())
-                    .is_some_and(|status| status.stopped.is_none() && (status.is_ready || status.is_git))
-            };
-            ((is_renamed || binding.terms.project_id.is_none()) && is_running())
-                .then(|| (binding.root.clone(), id, project.name, is_renamed))
-        };
-        let outdated: Vec<_> = self.running.lock().await.values().filter_map(outdated).collect();
-        for (root, id, name, is_renamed) in outdated {
-            let edit = |binding: &mut Binding| {
-                binding.terms.project_id = Some(id);
-                binding.terms.first_name.get_or_insert(std::mem::replace(&mut binding.project, name));
-            };
-            if let Err(error) = self.update(&root, is_renamed, edit).await {
-                tracing::warn!(%error, "cannot update a checkout's project");
-            }
-        }
-    }
-
-    async fn update(&self, root: &Path, restarts: bool, edit: impl FnOnce(&mut Binding)) -> Result<(), CheckoutsError> {
+    pub async fn set_policy(&self, root: &Path, policy: Policy) -> Result<(), CheckoutsError> {
         let mut running = self.running.lock().await;
         let mut bindings = self.list.load()?;
         let binding = bindings
             .iter_mut()
             .find(|binding| binding.root == root)
             .ok_or_else(|| CheckoutsError::NotBound(root.into()))?;
-        edit(binding);
+        binding.policy = policy;
         let binding = binding.clone();
         self.list.save(&bindings)?;
-        if let Some(old) = running.remove(root) {
-            running.insert(
-                root.into(),
-                if restarts { self.spawn(binding, None, Some(old)) } else { Running { binding, ..old } },
-            );
-        }
+        let replaced = running.remove(root);
+        running.insert(root.into(), self.spawn(binding, None, replaced));
         Ok(())
     }
 
@@ -359,7 +312,7 @@ impl<H: Home> Checkouts<H> {
 
     /// All bindings with what is known of them, by path.
     pub async fn all(&self) -> Vec<(Binding, CheckoutStatus)> {
-        let status = |running: &Running<_>| (running.binding.clone(), running.handle.status());
+        let status = |running: &Running| (running.binding.clone(), running.handle.status());
         self.running.lock().await.values().map(status).collect()
     }
 
@@ -399,7 +352,7 @@ fn delete_retired(folder: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-async fn stop<C>(all: Vec<Running<C>>) {
+async fn stop(all: Vec<Running>) {
     for running in &all {
         running.stop.cancel();
     }

@@ -6,8 +6,11 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, FuturesUnordered};
+use openraft::alias::WatchReceiverOf;
+use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal};
-use openraft::raft::{WriteOption, WriteResult};
+use openraft::metrics::RaftServerMetrics;
+use openraft::raft::WriteResult;
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tracing::{debug, error};
@@ -23,7 +26,6 @@ use super::{
 };
 use crate::error::{Fate, ProposeError};
 use crate::handover::HANDOVER_DEADLINE;
-use crate::leadership::Leadership;
 use crate::shared::{Route, Shared, stopped};
 
 /// The task that owns every proposal of this node between its caller and the log or the leader.
@@ -90,7 +92,7 @@ impl Proposer {
 
     /// Runs until the node stops.
     pub(crate) async fn run(mut self) {
-        let mut leadership = self.shared.leadership();
+        let mut leadership = self.shared.raft.server_metrics();
         loop {
             let event = self.next_event(&mut leadership).await;
             match event {
@@ -122,7 +124,10 @@ impl Proposer {
         }
     }
 
-    async fn next_event(&mut self, leadership: &mut Leadership) -> Event {
+    async fn next_event(
+        &mut self,
+        leadership: &mut WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
+    ) -> Event {
         let now = Instant::now();
         let deadline = self.waiting.iter().map(|proposal| proposal.ticket.deadline).min();
         let rest = self.rest_until.filter(|_| !self.waiting.is_empty());
@@ -295,7 +300,7 @@ impl Proposer {
             }
             passed_on += batches.iter().map(|batch| batch.tickets.len()).sum::<usize>();
             let payloads: Vec<_> = batches.iter().map(|batch| batch.payload.clone()).collect();
-            match self.shared.raft.client_write_many(payloads, WriteOption::default()).await {
+            match self.shared.raft.client_write_many(payloads).await {
                 Ok(results) => {
                     let began = Instant::now();
                     self.writes.push(Box::pin(async move { Written { began, back: settle(results, batches).await } }));

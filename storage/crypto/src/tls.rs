@@ -39,7 +39,6 @@ mod acceptor;
 mod connector;
 mod error;
 mod joining;
-mod proxy;
 mod unfinished;
 mod validity;
 

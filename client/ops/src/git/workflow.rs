@@ -116,8 +116,7 @@ impl TrunkReset {
     pub async fn commit(mut self, caller: &Caller) -> Result<String> {
         let (session, v1::Trunk { commit, branch, repository, .. }) = (&mut self.worktree.session, &self.trunk);
         caller.confirm(&format!("Make {commit:.10} on `{branch}` of {repository} the trunk, for everyone?"))?;
-        let point =
-            point::before(caller, "trunk-reset", session.project()).await?;
+        let point = point::before(caller, "trunk-reset", session.project()).await?;
         session.reset_trunk().await.map_err(failure)?;
         Ok(point)
     }
