@@ -103,11 +103,11 @@ commands=$(awk '/^\*\*On / { sub(/^\*\*On /, ""); sub(/\*\*.*/, ""); where = $0 
 again=()
 while IFS=$'\t' read -r where command <&3; do
   case $command in
-    'zyflow cluster token'* | 'zyflow cluster join'* | 'zyflow cluster promote'*) again+=("$where"$'\t'"$command") ;;
+    'zyflow cluster token'* | 'zyflow cluster join'*) again+=("$where"$'\t'"$command") ;;
     *)
-      # "Do these three steps again for each further machine."
+      # "Repeat both steps for each further machine."
       for line in "${again[@]}"; do
-        line=${line//10.0.0.2/10.0.0.3}; line=${line//promote 2/promote 3}
+        line=${line//10.0.0.2/10.0.0.3}
         follow "${line%%$'\t'*}" "${line#*$'\t'}"
       done
       again=()
@@ -140,4 +140,9 @@ on 10.0.0.3 "$update" 2>&1 | grep 'the node still runs the release of before: no
 on 10.0.0.2 'systemctl start zyflowd'
 on 10.0.0.3 "$update" 2>&1 | grep 'the node runs the new release'
 [ "$(process)" != "$before" ] || { echo "machines.sh: the node wasn't restarted" >&2; exit 1; }
+
+# The first machine is lost for good. Its administrator's profile has learned the others.
+on 10.0.0.1 'systemctl stop zyflowd'
+follow 10.0.0.1 'zyflow invite bob --role member --project web'
+follow "Ann's machine" 'zyflow --profile bob/client.toml join LINK && zyflow --profile bob/client.toml task list'
 printf '\nthe page leads to a cluster of three voters, and a person who uses it\n'

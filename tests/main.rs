@@ -1,5 +1,6 @@
 //! The integration tests of this crate, in one binary: each further binary would be compiled and linked separately.
 
+mod administration;
 mod agent;
 mod atomicity;
 mod backup;

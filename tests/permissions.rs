@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use anyhow::{Context, ensure};
 use caller::{Caller, Certificates, Refusal};
 use zyflow_api::v1::propose_request::{self as propose, Body};
+use zyflow_api::v1::step::Step;
 use zyflow_api::v1::{self, Role};
 use zyflow_node::auth::calls::CALLS;
 use zyflow_tests::{Harness, Said, check, until, zyflow};
@@ -189,7 +190,17 @@ impl World {
     async fn may(&self, who: &str, call: &str) -> anyhow::Result<bool> {
         let mut caller = self.caller(who)?;
         let refused = if let Some(method) = call.strip_prefix("propose ") {
-            caller.propose(self.command(method)?).await
+            caller.propose(self.command(method)?, None).await
+        } else if let Some(step) = call.strip_prefix("step ") {
+            let step = match step {
+                "edit_project" => {
+                    Step::EditProject(v1::step::EditProject { project: self.project, ..Default::default() })
+                }
+                "delete_project" => Step::DeleteProject(self.project),
+                _ => Step::PointFor(self.project),
+            };
+            // The body is rejected after the permission check, so the step has no effect.
+            caller.propose(self.command("create_point")?, Some(step)).await
         } else {
             caller.call(call, self.harness.folder()).await
         };
@@ -251,6 +262,22 @@ async fn everybody_may_do_what_the_table_says() -> anyhow::Result<()> {
         CALLS.iter().filter(|call| !tried.contains(call.path) && !call.path.contains(".Propose/")).collect();
     assert!(forgotten.is_empty(), "permissions/matrix.md has no line for {forgotten:?}");
     metrics_need_a_token_where_the_configuration_says_so(world).await
+}
+
+#[tokio::test]
+async fn an_invited_reader_gets_nothing_from_the_open_group() -> anyhow::Result<()> {
+    let mut world = World::make().await?;
+    zyflow_tests::people::allow_invitations(&mut world.harness).await?;
+    world.say(&["auth", "grant", "clients", "member"])?;
+    let invitation = world.say(&["invite", "ivy", "--role", "reader", "--project", "demo"])?;
+    let link = invitation["then"].as_str().and_then(|then| then.strip_prefix("zyflow join ")).context("a link")?;
+    check(&zyflow(Some(&world.harness.folder().join("dev/certs/ivy.toml")), &["join", link])?, 0, &[]);
+    for row in table()? {
+        for call in &row.calls {
+            assert_eq!(world.may("client-ivy", call).await?, row.may[0], "{call}");
+        }
+    }
+    Ok(())
 }
 
 /// Starts the node again with another configuration.

@@ -7,6 +7,7 @@
 //!   ZYFLOW_SIM_SEED=17 cargo test -p zyflow-tests --test sim   that seed with its trace; add ZYFLOW_SIM_LOG=debug for logs,
 //!                                                              ZYFLOW_SIM_PLANT=forget-requests for a planted bug
 //!   ZYFLOW_SIM_HOURS=20 cargo test -p zyflow-tests --test sim  as many seeds as fill 20 simulated hours
+//!   ZYFLOW_SIM_LIVENESS=graphs:5:17 cargo test ...             a liveness scenario, its nodes and its seed
 //! ```
 //!
 //! **One seed, one process.** Random numbers of libraries (election timeouts, `select!`, hash maps, sealing) come from thread and
@@ -25,6 +26,10 @@ mod client;
 mod facts;
 #[path = "sim/git.rs"]
 mod git;
+#[path = "sim/graph.rs"]
+mod graph;
+#[path = "sim/liveness.rs"]
+mod liveness;
 #[path = "sim/log.rs"]
 mod log;
 #[path = "sim/net.rs"]
@@ -58,6 +63,7 @@ const PANICKED: i32 = 101;
 
 const SEED: &str = "ZYFLOW_SIM_SEED";
 const PLANT: &str = "ZYFLOW_SIM_PLANT";
+const LIVENESS: &str = "ZYFLOW_SIM_LIVENESS";
 const HOURS: &str = "ZYFLOW_SIM_HOURS";
 const TRACE: &str = "ZYFLOW_SIM_TRACE";
 const LOG: &str = "ZYFLOW_SIM_LOG";
@@ -109,14 +115,18 @@ impl Plant {
 type Check = fn() -> anyhow::Result<()>;
 
 fn main() -> ExitCode {
+    if let Ok(filter) = std::env::var(LOG) {
+        tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).without_time().init();
+    }
     if let Ok(seed) = std::env::var(SEED) {
         return one(&seed).unwrap_or_else(|error| {
             eprintln!("{error:#}");
             ExitCode::FAILURE
         });
     }
-    if let Ok(hours) = std::env::var(HOURS) {
-        return many(&hours).map_or_else(
+    let special = std::env::var(LIVENESS).map(|scenario| liveness::run(&scenario));
+    if let Ok(result) = special.or_else(|_| std::env::var(HOURS).map(|hours| many(&hours))) {
+        return result.map_or_else(
             |error| {
                 eprintln!("{error:#}");
                 ExitCode::FAILURE
@@ -124,7 +134,8 @@ fn main() -> ExitCode {
             |()| ExitCode::SUCCESS,
         );
     }
-    let checks: [(&str, Check); 3] = [
+    let checks: [(&str, Check); 4] = [
+        ("sim::a_connected_majority_makes_progress", a_connected_majority_makes_progress),
         ("sim::all_seeds_hold", all_seeds_hold),
         ("sim::a_seed_repeats_itself", a_seed_repeats_itself),
         ("sim::planted_bugs_are_caught", planted_bugs_are_caught),
@@ -141,9 +152,6 @@ fn one(seed: &str) -> anyhow::Result<ExitCode> {
         Ok(name) => Some(Plant::ALL.into_iter().find(|plant| plant.name() == name).context("no such planted bug")?),
         Err(_) => None,
     };
-    if let Ok(filter) = std::env::var(LOG) {
-        tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).without_time().init();
-    }
     std::panic::set_hook(Box::new(|panic| {
         // Wherever it is, in a task of a node too: nothing may go on, and nothing may wait for a thread that is gone.
         eprintln!("{panic}\n{}", std::backtrace::Backtrace::capture());
@@ -249,6 +257,20 @@ fn all_seeds_hold() -> anyhow::Result<()> {
         "seeds {failed:?} failed; to see one: {SEED}={} cargo test -p zyflow-tests --test sim",
         failed[0]
     );
+    Ok(())
+}
+
+fn a_connected_majority_makes_progress() -> anyhow::Result<()> {
+    ensure!([3, 5].map(|size| graph::Graph::all(size).len()) == [6, 90], "the numbers of rooted graphs (OEIS A000666)");
+    let scenarios =
+        ["graphs", "one-way", "disks", "distance"].map(|name| [5, 3].map(|size| format!("{name}:{size}:1")));
+    let (scenarios, program) = (scenarios.concat(), std::env::current_exe()?);
+    let outputs = in_parallel(&scenarios, |scenario| Command::new(&program).env(LIVENESS, scenario).output());
+    for (scenario, output) in scenarios.iter().zip(outputs) {
+        let output = output?;
+        ensure!(output.status.success(), "{LIVENESS}={scenario}: {}", text(&output));
+        print!("  {}", text(&output));
+    }
     Ok(())
 }
 

@@ -217,3 +217,24 @@ async fn a_vault_that_answers_wrongly_is_told_from_one_that_is_away() -> anyhow:
     set(response("200 OK", &good.to_string()));
     until("the breaker closes", || is_closed() == Some(true)).await
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_dead_token_is_reported_before_a_restart() -> anyhow::Result<()> {
+    let mut harness = Harness::start(1).await?;
+    let good = serde_json::json!({
+        "data": { "data_key": text(&key_file(&harness)), "ttl": 2, "renewable": true },
+        "auth": { "lease_duration": 2, "renewable": true },
+    });
+    let answer = Arc::new(Mutex::new(response("200 OK", &good.to_string())));
+    harness.cluster.stop_node(1).await?;
+    with_vault(&harness, 1, &answering(&answer)?, "a-token", None)?;
+    harness.cluster.restart(1).await?;
+    until("a healthy node", || harness.zyflow(&["doctor"]).is_ok_and(|said| said.code == 0)).await?;
+
+    *answer.lock().map_err(|_| anyhow::anyhow!("the mock has panicked"))? = response("403 Forbidden", "{}");
+    until("a finding", || harness.zyflow(&["doctor"]).is_ok_and(|said| said.out.contains("could not restart"))).await?;
+    let mut online = Command::new(zyflow_tests::binary("zyflowd")?);
+    online.args(["check", "--online", "--config"]).arg(harness.cluster.layout().config(1));
+    check(&zyflow_tests::said(&online.output()?)?, 1, &["expired"]);
+    Ok(())
+}

@@ -97,3 +97,27 @@ tests:
         exp_samples:
           - { labels: '{alertname="ZyflowNodeDown"}', value: 1 }
           - { labels: '{alertname="ZyflowNoLeader"}', value: 1 }
+
+  - name: a healthy cluster hides nothing about others
+    interval: 1m
+    input_series:
+      - { series: 'zyflow_raft_has_leader{cluster="good"}', values: "1x480" }
+      - { series: 'zyflow_raft_can_commit{cluster="good"}', values: "1x480" }
+      - { series: 'zyflow_backup_last_success_timestamp_seconds{cluster="good"}', values: "0+60x480" }
+      - { series: 'zyflow_vault_failing{cluster="good"}', values: "0x480" }
+      - { series: 'zyflow_breaker_state{cluster="good", state="closed"}', values: "1x480" }
+      - { series: 'zyflow_raft_has_leader{cluster="down"}', values: "0x480" }
+      - { series: 'zyflow_raft_has_leader{cluster="bad"}', values: "1x480" }
+      - { series: 'zyflow_raft_can_commit{cluster="bad"}', values: "0x480" }
+      - { series: 'zyflow_backup_last_success_timestamp_seconds{cluster="bad"}', values: "0x480" }
+      - { series: 'zyflow_vault_failing{cluster="bad"}', values: "1x480" }
+      - { series: 'zyflow_breaker_state{cluster="bad", state="closed"}', values: "0x480" }
+    promql_expr_test:
+      - expr: count by (alertname, cluster) (ALERTS{alertstate="firing"})
+        eval_time: 8h
+        exp_samples:
+          - { labels: '{alertname="ZyflowNoLeader", cluster="down"}', value: 1 }
+          - { labels: '{alertname="ZyflowCannotCommit", cluster="bad"}', value: 1 }
+          - { labels: '{alertname="ZyflowBackupOld", cluster="bad"}', value: 1 }
+          - { labels: '{alertname="ZyflowVaultFailing", cluster="bad"}', value: 1 }
+          - { labels: '{alertname="ZyflowBreakerOpen", cluster="bad"}', value: 1 }

@@ -1,5 +1,6 @@
 # Alerts for a ZyFlow cluster, for Prometheus: `rule_files` in prometheus.yml. They expect the nodes under the job `zyflow`.
 # docs/monitoring.md says what to do about each. `promtool test rules alerts.test.yml` tries them.
+# With several clusters, give their targets a label `cluster`.
 groups:
   - name: zyflow
     rules:
@@ -10,13 +11,13 @@ groups:
           summary: "{{ $labels.instance }} is down. The cluster keeps working while a majority is up."
 
       - alert: ZyflowNoLeader
-        expr: max(zyflow_raft_has_leader) == 0 or absent(zyflow_raft_has_leader)
+        expr: max by (cluster) (zyflow_raft_has_leader) == 0 or absent(zyflow_raft_has_leader)
         for: 1m
         annotations:
           summary: "There is no leader, so writes fail. A majority of the nodes is down or can't reach each other."
 
       - alert: ZyflowLeaderChangesOften
-        expr: max(increase(zyflow_raft_leader_changes_total[15m])) > 5
+        expr: max by (cluster) (increase(zyflow_raft_leader_changes_total[15m])) > 5
         annotations:
           summary: "The leader changed {{ $value | humanize }} times in 15 minutes. Writers wait about a second each time."
 
@@ -55,3 +56,27 @@ groups:
         for: 15m
         annotations:
           summary: "A checkout of {{ $labels.instance }} has stopped, doesn't start, or waits for its disk. `zyflow checkout list` says why."
+
+      - alert: ZyflowCannotCommit
+        expr: max by (cluster) (zyflow_raft_can_commit) == 0 and max by (cluster) (zyflow_raft_has_leader) == 1
+        for: 1m
+        annotations:
+          summary: "There is a leader, but writes can't commit. `zyflow status` gives the reason."
+
+      - alert: ZyflowBackupOld
+        expr: time() - max by (cluster) (zyflow_backup_last_success_timestamp_seconds) > 3 * 3600
+        for: 1h
+        annotations:
+          summary: "No backup was stored for four hours. See `journalctl -u zyflow-backup`."
+
+      - alert: ZyflowVaultFailing
+        expr: zyflow_vault_failing > 0
+        for: 10m
+        annotations:
+          summary: "{{ $labels.instance }} would get no data key after a restart. Run `zyflow doctor`."
+
+      - alert: ZyflowBreakerOpen
+        expr: zyflow_breaker_state{state="closed"} == 0
+        for: 15m
+        annotations:
+          summary: "Calls from {{ $labels.instance }} to its {{ $labels.service }} are failing."

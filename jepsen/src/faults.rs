@@ -42,6 +42,8 @@ pub enum Partition {
     OneWay,
     /// One node is alone, and then it isn't, several times a second.
     Flapping,
+    /// The leader reaches one follower, and a bare majority of the others reach each other.
+    Partial,
 }
 
 /// Which files are damaged.
@@ -111,6 +113,8 @@ pub enum Fault {
         /// By how much.
         delay_ms: u64,
     },
+    /// All disks are slow, and the targets are killed.
+    SlowElection,
     /// Some bits on disk are others.
     BitFlips {
         /// Where.
@@ -187,6 +191,7 @@ async fn done(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
         Fault::FullDisk => machines::full_disk(stage).await,
         Fault::SyncError => machines::sync_error(stage).await,
         Fault::SlowDisk { delay_ms } => machines::slow_disk(stage, Duration::from_millis(delay_ms)).await,
+        Fault::SlowElection => machines::slow_election(stage).await,
         Fault::BitFlips { place, flips } => members::bit_flips(stage, place, flips).await,
         Fault::Membership => members::replace(stage).await,
         Fault::Upgrade => members::upgrade(stage).await,
@@ -255,7 +260,7 @@ async fn targets(world: &World, targets: &Targets, random: &mut StdRng) -> Vec<u
 
 impl Fault {
     /// Each of them once, with the numbers that they usually have.
-    pub const ALL: [Self; 27] = [
+    pub const ALL: [Self; 29] = [
         Self::Partition(Partition::One),
         Self::Partition(Partition::Halves),
         Self::Partition(Partition::Ring),
@@ -264,6 +269,7 @@ impl Fault {
         Self::Partition(Partition::LeaderInMajority),
         Self::Partition(Partition::OneWay),
         Self::Partition(Partition::Flapping),
+        Self::Partition(Partition::Partial),
         Self::Packets { loss: 20, delay_ms: 0, jitter_ms: 50 },
         Self::Distances { from_ms: 50, to_ms: 400 },
         Self::Kill,
@@ -273,6 +279,7 @@ impl Fault {
         Self::FullDisk,
         Self::SyncError,
         Self::SlowDisk { delay_ms: 100 },
+        Self::SlowElection,
         Self::BitFlips { place: Place::Log, flips: 16 },
         Self::BitFlips { place: Place::Tables, flips: 16 },
         Self::Membership,
@@ -303,6 +310,7 @@ impl Fault {
             Self::Partition(Partition::LeaderInMajority) => "partition-leader-in-majority",
             Self::Partition(Partition::OneWay) => "partition-one-way",
             Self::Partition(Partition::Flapping) => "partition-flapping",
+            Self::Partition(Partition::Partial) => "partition-partial",
             Self::Packets { .. } => "packets",
             Self::Distances { .. } => "distances",
             Self::Kill => "kill",
@@ -312,6 +320,7 @@ impl Fault {
             Self::FullDisk => "full-disk",
             Self::SyncError => "sync-error",
             Self::SlowDisk { .. } => "slow-disk",
+            Self::SlowElection => "slow-election",
             Self::BitFlips { place: Place::Log, .. } => "bit-flips-log",
             Self::BitFlips { place: Place::Tables, .. } => "bit-flips-tables",
             Self::Membership => "membership",
@@ -337,6 +346,7 @@ impl Fault {
             Self::Partition(Partition::LeaderInMajority) => "the leader is on the larger side",
             Self::Partition(Partition::OneWay) => "one node can send but not receive",
             Self::Partition(Partition::Flapping) => "one node is isolated and reconnected twice a second",
+            Self::Partition(Partition::Partial) => "the leader reaches only one node of a connected majority",
             Self::Packets { .. } => "packets between nodes are dropped and reordered",
             Self::Distances { .. } => "the nodes are 50 to 400 ms apart",
             Self::Kill => "processes are killed",
@@ -346,6 +356,7 @@ impl Fault {
             Self::FullDisk => "a disk is full",
             Self::SyncError => "a sync of the log fails",
             Self::SlowDisk { .. } => "each sync takes 100 ms longer",
+            Self::SlowElection => "the leader is killed while each sync takes 150 ms longer",
             Self::BitFlips { place: Place::Log, .. } => "bits of a log flip, and the node is replaced",
             Self::BitFlips { place: Place::Tables, .. } => "bits of a database flip, and the node is replaced",
             Self::Membership => "a node is replaced by an empty one",

@@ -135,6 +135,10 @@ impl Schedule {
             ],
             "all-power" => vec![step(3_000, 500, cut, Targets::All), step(15_000, 500, cut, Targets::All)],
             "leaders-die" => (0..8).map(|nth| step(2_000 + 2_200 * nth, 1_200, Fault::Kill, Targets::Leader)).collect(),
+            "hard-elections" => vec![
+                step(3_000, 20_000, Fault::Partition(Partition::Partial), Targets::Leader),
+                step(28_000, 20_000, Fault::SlowElection, Targets::Leader),
+            ],
             "leaders-cut-off" => {
                 let cut_off = Fault::Partition(Partition::LeaderInMinority);
                 (0..5).map(|nth| step(5_000 + 18_000 * nth, 10_000, cut_off, Targets::Leader)).collect()
@@ -146,13 +150,14 @@ impl Schedule {
 }
 
 /// Names of scripts, and what each repeats.
-pub const SCRIPTS: [(&str, &str); 6] = [
+pub const SCRIPTS: [(&str, &str); 7] = [
     ("pauses-and-power", "two nodes are suspended, a third loses power, and then the other two are suspended"),
     ("leader-away-and-members", "the leader is cut off, others are killed, and a member is replaced meanwhile"),
     ("snapshot-and-kills", "a node that needs a snapshot is killed and loses its power, and then the leader is killed"),
     ("all-power", "all nodes lose their power at once"),
     ("leaders-die", "the current leader is killed, eight times"),
     ("leaders-cut-off", "the current leader is in a minority for ten seconds, five times"),
+    ("hard-elections", "a partial partition, and then a leader's death with slow disks: writes must resume in each"),
 ];
 
 /// Ahead or behind, and as often by milliseconds as by minutes.
@@ -174,7 +179,7 @@ fn targets(fault: Fault, nodes: &[u64], random: &mut StdRng) -> Targets {
         | Fault::Snapshot
         | Fault::Upgrade => some(1, random),
         Fault::Partition(Partition::Halves) => some(nodes.len() / 2, random),
-        Fault::Partition(Partition::LeaderInMinority) => Targets::Leader,
+        Fault::Partition(Partition::LeaderInMinority | Partition::Partial) | Fault::SlowElection => Targets::Leader,
         Fault::Partition(Partition::Ring | Partition::Bridge | Partition::LeaderInMajority)
         | Fault::Packets { .. }
         | Fault::Distances { .. }

@@ -12,10 +12,12 @@
 //!
 //! Before level 3 there is nothing to look up, and everybody may do what their certificate could do then.
 
+pub mod accounts;
 pub mod allowed;
 pub mod calls;
 pub(crate) mod commands;
 pub(crate) mod door;
+mod redaction;
 pub(crate) mod sessions;
 mod until;
 
@@ -33,7 +35,7 @@ use zyflow_api::ApiError;
 use zyflow_api::v1::ErrorCode;
 use zyflow_crypto::{AccessToken, Holder, Role as Certificate, TokenKind};
 use zyflow_machine::id::{ClusterTime, RecordId, Revision};
-use zyflow_machine::record::{Principal, Record, Role};
+use zyflow_machine::record::{Account, CLIENTS, Principal, Record, Role};
 use zyflow_machine::view::View;
 use zyflow_raft::{Consensus, Consistency};
 use zyflow_stdx::time::wall_clock_ms;
@@ -66,6 +68,8 @@ pub struct Asker {
     /// Whether they are on this machine.
     pub is_near: bool,
     token: Option<Shown>,
+    /// The hash of their certificate's key.
+    key: Option<[u8; 32]>,
 }
 
 /// The token that was shown, without its secret.
@@ -88,13 +92,13 @@ impl Asker {
     #[must_use]
     pub fn of(holder: &Holder, is_near: bool) -> Self {
         let (certificate, node_id) = (holder.identity.role, holder.identity.node_id);
-        Self { name: holder.name.clone(), certificate, node_id, is_near, token: None }
+        Self { name: holder.name.clone(), certificate, node_id, is_near, token: None, key: Some(holder.key) }
     }
 
     /// Somebody on this machine of whom it is known what certificate they showed.
     #[must_use]
     pub fn known(name: &str, certificate: Certificate) -> Self {
-        Self { name: name.to_owned(), certificate, node_id: 0, is_near: true, token: None }
+        Self { name: name.to_owned(), certificate, node_id: 0, is_near: true, token: None, key: None }
     }
 
     /// Whoever shows a token.
@@ -102,7 +106,7 @@ impl Asker {
     pub fn with(token: &AccessToken, is_near: bool) -> Self {
         let shown = Shown { principal: token.principal, number: token.number, kind: token.kind, hash: token.hash() };
         let name = format!("the owner of token {:x}", shown.number);
-        Self { name, certificate: Certificate::Client, node_id: 0, is_near, token: Some(shown) }
+        Self { name, certificate: Certificate::Client, node_id: 0, is_near, token: Some(shown), key: None }
     }
 
     /// The same for a call: a link is good for nothing but signing in.
@@ -119,6 +123,11 @@ impl Asker {
     #[must_use]
     pub fn has_token(&self) -> bool {
         self.token.is_some()
+    }
+
+    /// The hash of their certificate's key, as accounts store it.
+    pub(crate) fn device(&self) -> Option<String> {
+        self.key.map(hex::encode)
     }
 
     /// How they sign what they do.
@@ -304,11 +313,27 @@ impl Rights {
 
     fn find(&self, asker: &Asker, at: Revision) -> Result<Result<Looked, ApiError>, TablesError> {
         let view = self.0.tables.view(None)?;
-        let principals = |name: &str| view.principal(name).map(|found| found.map(|(_, principal)| principal));
+        let token = asker.token.as_ref().map(|shown| token_of(&view, shown)).transpose()?.flatten();
+        let name = token.as_ref().map_or(&asker.name, |(owner, _)| &owner.name);
+        let (account, device) = (Account::read(&view, name)?, asker.device());
+        if device.as_ref().is_some_and(|key| account.refuses(key)) {
+            return Ok(Err(revoked(name)));
+        }
+        // A hand-issued certificate keeps its access. A service account is limited by its owner.
+        let is_restricted = match view.principal(name)?.and_then(|(_, principal)| principal.owner) {
+            Some(owner) if certificate_of(name) == Certificate::Agent => Account::read(&view, &owner)?.is_restricted,
+            _ => account.is_restricted && device.is_none_or(|key| account.lists(&key)),
+        };
+        let principals = |name: &str| {
+            if is_restricted && name == CLIENTS {
+                return Ok(Some(Principal::default()));
+            }
+            view.principal(name).map(|found| found.map(|(_, principal)| principal))
+        };
         let (asker, allowed, until) = match &asker.token {
             None => (asker.clone(), allowed::of_certificate(&principals, asker.certificate, &asker.name)?, None),
             Some(shown) => {
-                let Some((owner, token)) = token_of(&view, shown)? else {
+                let Some((owner, token)) = token else {
                     let message = "this token is unknown or was revoked: create a new one with `zyflow auth token`";
                     return Ok(Err(sessions::ended(asker).unwrap_or_else(|| denied(message.to_owned()))));
                 };
@@ -382,6 +407,12 @@ fn token_of(
     let Some(Record::Principal(owner)) = &stored.record else { return Ok(None) };
     let token = owner.tokens.get(&shown.number).filter(|token| token.hash == shown.hash);
     Ok(token.map(|token| (owner.clone(), token.clone())))
+}
+
+pub(crate) fn revoked(name: &str) -> ApiError {
+    denied(format!(
+        "this device of {name} was revoked: ask for a new invitation, and run `zyflow join LINK --reattach`"
+    ))
 }
 
 pub(crate) fn denied(message: String) -> ApiError {

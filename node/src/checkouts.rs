@@ -20,6 +20,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::runtime::Handle as Runtime;
+use tokio::sync::watch;
 use zyflow_checkout::{CheckoutStatus, Cluster, Config, StateSeal, Timing, WritePolicy};
 use zyflow_crypto::Role;
 use zyflow_machine::id::Revision;
@@ -124,25 +125,50 @@ pub async fn add(
         })
     });
     let root = found.await??;
+    // Under configured roots, the node's owner has agreed to whatever a project syncs when a folder is bound.
+    let needs_consent = home.setup.roots.is_in_home(&root);
+    if needs_consent && !wishes.allowed.is_empty() && !(reach == Reach::Anywhere && owner.is_near) {
+        let reason = "in the home of the node's user, only an administrator on that machine may allow files that are not Markdown";
+        return Err(CheckoutsError::NeedsAdmin { path: root, reason: reason.to_owned() });
+    }
     if wishes.only_policy {
         // The caller's rights were checked for the checkout that is bound under `path`, and a link may lead to another.
         if root != path {
             return Err(CheckoutsError::NotBound(path.into()));
         }
-        return checkouts.set_policy(&root, wishes.policy).await.map(|()| root);
+        return checkouts.reconfigure(&root, wishes).await.map(|()| root);
     }
     let known = (home.setup.connect)(None).project(project).map_err(|error| engine(error_chain(&error)))?;
-    if known.is_none() {
-        return Err(CheckoutsError::NoProject(project.to_owned()));
-    }
+    let (id, record) = known.ok_or_else(|| CheckoutsError::NoProject(project.to_owned()))?;
     let kind = match reach {
         Reach::Anywhere => STATE_ANYWHERE,
         Reach::BelowRoots => STATE_BELOW_ROOTS,
     };
-    let binding = Binding::new(root.clone(), project, wishes.policy, wishes.convention, kind);
+    let mut binding = Binding::new(root.clone(), project, wishes.policy, wishes.convention, kind);
+    binding.terms.project_id = Some(id);
+    binding.terms.allowed = Some(if needs_consent { wishes.allowed } else { record.files });
     let state = binding.state.clone();
     // Before the checkout is bound, so that there is never one without its owner.
     checkouts.add(binding, wishes.take, |others| home.set_owner(state, &owner, others)).await.map(|()| root)
+}
+
+/// Lets the checkouts follow renamed projects, until the node stops.
+pub(crate) async fn follow_projects(
+    checkouts: Arc<Checkouts>,
+    mut applied: watch::Receiver<Revision>,
+    mut stopped: watch::Receiver<bool>,
+) {
+    let follow = async {
+        applied.mark_changed();
+        while applied.changed().await.is_ok() {
+            checkouts.follow_projects().await;
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    tokio::select! {
+        () = follow => {}
+        _ = stopped.wait_for(|stop| *stop) => {}
+    }
 }
 
 /// Which checkouts still remember what was forgotten by a revision, and why. What was remembered for those that are removed is deleted.
@@ -182,10 +208,11 @@ impl Home for NodeHome {
             author: of_checkout(whose, self.setup.node_id, &binding.root.display().to_string()),
             policy: WritePolicy::default(),
             take: None,
+            terms: binding.terms.clone(),
             convention: None,
             timing: Timing { rescan: self.setup.rescan, ..Timing::default() },
         };
-        ((self.setup.connect)(owner), config)
+        ((self.setup.connect)(owner).for_project(binding.terms.project_id), config)
     }
 
     /// Not where a link has come to stand in the path of a folder that must stay below the roots, and leads out of them.

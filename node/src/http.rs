@@ -2,7 +2,7 @@
 //! so, metrics take a token as well.
 //!
 //! `/healthz` says whether the process should be restarted: once a part of it has failed for good. `/readyz` says whether it should be sent
-//! requests: not while it has heard of no majority behind a leader for an election timeout. Neither asks other nodes, so a slow peer never makes this node look ill.
+//! requests: only while a write can commit. Neither asks other nodes, so a slow peer never makes this node look ill.
 
 pub(crate) mod console;
 pub(crate) mod port;
@@ -30,6 +30,14 @@ pub fn router(probe: Arc<dyn Probe>) -> Router {
         .route("/metrics", get(metrics))
         .route("/healthz", get(healthy))
         .route("/readyz", get(ready))
+        .with_state(probe)
+}
+
+/// For load balancers, on the console's port. The reasons, which can name files and addresses, are left out.
+fn public_router(probe: Arc<dyn Probe>) -> Router {
+    Router::new()
+        .route("/healthz", get(async |probe| healthy(probe).await.status()))
+        .route("/readyz", get(async |probe| ready(probe).await.status()))
         .with_state(probe)
 }
 

@@ -39,7 +39,6 @@ pub mod transport;
 #[doc(hidden)]
 pub use {
     auth as rights, checkouts::cluster, checkouts::roots, grpc as services, jobs::audit, jobs::forget, jobs::upgrade,
-    jobs::webhook, pki::certificates, pki::data_keys as keys, pki::join_tokens as joining, reads::cache,
-    server::backup, server::check, server::options, server::run, telemetry::metrics, transport::breaker,
-    transport::stream,
+    jobs::webhook, pki::certificates, pki::data_keys as keys, pki::issuer as joining, reads::cache, server::backup,
+    server::check, server::options, server::run, telemetry::metrics, transport::breaker, transport::stream,
 };

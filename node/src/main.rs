@@ -27,8 +27,8 @@ fn main() -> ExitCode {
     let result = match args.unwrap_or_else(|error| error.exit()).command {
         Command::New(options) => make(&options),
         Command::Run(options) => start(&options),
-        Command::Check(options) => load(&options).and_then(|config| {
-            for warning in check::look(&config)? {
+        Command::Check { options, online } => load(&options).and_then(|config| {
+            for warning in check::look(&config, online)? {
                 eprintln!("zyflowd: warning: {warning}");
             }
             println!("{} is a usable configuration for node {}", options.config.display(), config.node.id);

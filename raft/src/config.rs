@@ -18,7 +18,7 @@ pub const DISTANCE_MAX: Duration = Duration::from_secs(1);
 pub const HEARTBEAT: Duration = Duration::from_millis(150);
 /// Shortest silence of the leader after which a follower campaigns: five heartbeats.
 pub const ELECTION_TIMEOUT_MIN: Duration = Duration::from_millis(800);
-/// Longest such silence; half of it is the leader's lease. With the votes after it writes go on within 2 s.
+/// A leader that hears no majority for this long has lost its quorum. Half of it is the lease.
 pub const ELECTION_TIMEOUT_MAX: Duration = Duration::from_millis(1200);
 /// Entries between two snapshots, at least: at about 64 commands an entry this is a few minutes of full load. Where a snapshot is large, the log
 /// has to grow as much before the next one.
@@ -57,7 +57,7 @@ pub struct ConsensusConfig {
     pub election_timeout_min: Duration,
     /// See [`ELECTION_TIMEOUT_MAX`].
     pub election_timeout_max: Duration,
-    /// How long the other nodes take to answer at least. It is measured as well; this is for the time before the first answers.
+    /// The expected round trip between nodes. It extends the lease, and is a lower bound for measured round trips.
     pub distance: Duration,
     /// See [`SNAPSHOT_ENTRIES`].
     pub snapshot_entries: u64,
@@ -107,9 +107,22 @@ impl ConsensusConfig {
         }
     }
 
-    /// How long after a heartbeat a follower votes for nobody else.
+    /// How long after a heartbeat a follower votes for no other node, and the leader accepts writes.
+    ///
+    /// One heartbeat is in flight at a time, so the newest acknowledged one was sent up to two round trips ago.
     pub(crate) fn lease(&self) -> Duration {
-        self.election_timeout_max / 2
+        (self.election_timeout_max / 2).max((self.distance + self.heartbeat) * 2)
+    }
+
+    /// The part of the lease that reads rely on. It allows for clocks that differ in speed by a tenth, and for nodes
+    /// that are configured with a shorter distance.
+    pub(crate) fn read_lease(&self) -> Duration {
+        self.election_timeout_max / 2 * 9 / 10
+    }
+
+    /// How long after a heartbeat the first follower campaigns.
+    pub(crate) fn election_timeout(&self, round_trip: Duration) -> Duration {
+        (self.election_timeout_min + round_trip).max(self.lease() + self.heartbeat)
     }
 
     /// The same for openraft.
@@ -117,15 +130,13 @@ impl ConsensusConfig {
         if self.writes_in_flight == 0 {
             return Err(StartError::Config("writes_in_flight must be at least 1".to_owned()));
         }
-        // openraft counts differently: a follower waits for the end of the lease, and then for a random time.
-        //
-        //   last heartbeat ---- lease ----|---- random: min .. lease ----> campaigns
         let lease = self.lease();
-        let random_min = self.election_timeout_min.saturating_sub(lease);
         let config = Config {
             cluster_name: self.cluster.clone(),
             heartbeat_interval: millis(self.heartbeat),
-            election_timeout_min: millis(random_min),
+            // `elections.rs` has the election timer. openraft uses the maximum as the lease.
+            enable_elect: false,
+            election_timeout_min: millis(self.election_timeout_min / 2),
             election_timeout_max: millis(lease),
             install_snapshot_timeout: millis(SNAPSHOT_TIMEOUT),
             max_payload_entries: APPEND_ENTRIES_MAX,
@@ -138,7 +149,7 @@ impl ConsensusConfig {
             enable_pre_vote: Some(true),
             // A follower whose log shrank lost what it had promised: that is for people to decide.
             allow_log_reversion: Some(false),
-            backoff: "50ms 100ms 200ms ..1s".to_owned(),
+            backoff: Some("50ms 100ms 200ms ..1s".to_owned()),
             ..Config::default()
         };
         config.validate().map(Arc::new).map_err(|error| StartError::Config(error.to_string()))
@@ -151,10 +162,10 @@ pub(crate) fn millis(duration: Duration) -> u64 {
 }
 
 #[cfg(test)]
-mod tests {
+pub(crate) mod tests {
     use super::*;
 
-    fn config() -> ConsensusConfig {
+    pub(crate) fn config() -> ConsensusConfig {
         ConsensusConfig::new(1, "team".into(), Lineage([7; 16]), "localhost:1".into(), "snapshots".into())
     }
 
@@ -164,8 +175,14 @@ mod tests {
         assert_eq!(config.enable_leader_restore, Some(false));
         assert_eq!(config.enable_pre_vote, Some(true));
         assert_eq!(config.allow_log_reversion, Some(false));
-        let silence = config.election_timeout_max + config.election_timeout_min..=2 * config.election_timeout_max;
-        assert_eq!(silence, 800..=1200, "milliseconds of silence before a campaign");
+        assert_eq!(config.election_timeout_max, 600, "the lease of both releases");
+    }
+
+    #[test]
+    fn distance_extends_the_lease_but_not_for_reads() {
+        let far = ConsensusConfig { distance: DISTANCE_MAX, ..config() };
+        assert!(far.lease() > DISTANCE_MAX * 2 && far.election_timeout(Duration::ZERO) > far.lease());
+        assert!(far.read_lease() < config().lease());
     }
 
     #[test]

@@ -213,7 +213,7 @@ impl Consensus {
             spawn(fatal, "peer port", serve(service, incoming, stopped.clone())),
             spawn(fatal, "proposer", proposer.run()),
             spawn(fatal, "reader", reader.run()),
-            spawn(fatal, "elections", crate::elections::take_turns(Arc::clone(&shared), stopped.clone())),
+            spawn(fatal, "elections", crate::elections::run(Arc::clone(&shared), stopped.clone())),
             spawn(fatal, "replication", go_on_with_returned(Arc::clone(&shared), stopped.clone())),
             spawn(fatal, "handover", relieve(Arc::clone(&shared), stopped.clone())),
             spawn(fatal, "trimming the log", crate::trim::cut(Arc::clone(&shared), stopped.clone())),

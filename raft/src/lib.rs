@@ -23,6 +23,8 @@
 //! | `reader` | linearizable reads on any node |
 //! | `network` | the peer protocol, which checks each call against the caller's certificate |
 //! | `applier` | applies committed entries to the tables |
+//! | `elections` | decides when this node campaigns |
+//! | `readiness` | observes whether a write can commit |
 //! | `lost_data` | detects nodes that return with a shorter log |
 //! | `handover` | transfers leadership when this node stops or can't write |
 //! | `audit` | compares state digests with other nodes |
@@ -44,6 +46,7 @@ mod fatal;
 mod forget;
 mod handover;
 mod keys;
+mod leadership;
 mod levels;
 pub mod log;
 mod lost_data;
@@ -53,6 +56,7 @@ pub mod net;
 mod network;
 mod proposer;
 mod reader;
+mod readiness;
 mod seldom;
 mod shared;
 mod standing;

@@ -52,6 +52,9 @@ impl Consensus {
             Err(RaftError::APIError(InitializeError::NotInMembers(error))) => {
                 Err(MembershipError::NotA { node: error.node_id, role: "member" })
             }
+            Err(RaftError::APIError(InitializeError::InvalidMembership(error))) => {
+                Err(MembershipError::Refused(error.to_string()))
+            }
             Err(RaftError::Fatal(fatal)) => Err(MembershipError::Fatal(fatal.to_string())),
         }
     }

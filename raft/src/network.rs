@@ -14,12 +14,12 @@
 
 pub(crate) mod barred;
 pub(crate) mod client;
-pub(crate) mod confirmations;
 pub(crate) mod distance;
 pub(crate) mod gate;
 pub(crate) mod outages;
 pub(crate) mod pacing;
 pub(crate) mod peers;
+pub(crate) mod quorum;
 pub(crate) mod server;
 pub(crate) mod snapshot;
 pub(crate) mod wire;

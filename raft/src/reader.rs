@@ -12,20 +12,17 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use openraft::ReadPolicy;
-use openraft::alias::WatchReceiverOf;
-use openraft::async_runtime::watch::WatchReceiver;
-use openraft::errors::{LinearizableReadError, RaftError};
-use openraft::metrics::RaftServerMetrics;
+use openraft::errors::RaftError;
+use openraft::raft::linearizable_read::LinearizerOption;
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, timeout, timeout_at};
 use tracing::debug;
 use zyflow_machine::planted::{Bug, is_planted};
-use zyflow_storage::types::{NodeId, TypeConfig};
+use zyflow_storage::types::NodeId;
 
 use crate::config::millis;
 use crate::error::{Reach, ReadError};
-use crate::network::confirmations::Sent;
+use crate::leadership::Leadership;
 use crate::network::peers::Lane;
 use crate::network::proto;
 use crate::network::proto::barrier_reply::Result as Reply;
@@ -77,7 +74,6 @@ impl Reader {
     /// Runs until the node stops.
     pub(crate) async fn run(mut self) {
         let mut asks = Vec::new();
-        let mut leadership = self.shared.raft.server_metrics();
         loop {
             if asks.is_empty() {
                 let count = tokio::select! {
@@ -99,7 +95,7 @@ impl Reader {
                 continue;
             }
             // What changes from here on ends a pause.
-            drop(leadership.borrow_and_update());
+            let mut leadership = self.shared.leadership();
             let round = tokio::select! {
                 round = round(&self.shared, &mut asks) => round,
                 () = stopped(&mut self.stop) => break,
@@ -113,7 +109,7 @@ impl Reader {
         answer(&mut asks, &Index::Failed(ReadError::Stopping));
     }
 
-    async fn pause(&mut self, leadership: &mut WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>) {
+    async fn pause(&mut self, leadership: &mut Leadership) {
         tokio::select! {
             () = tokio::time::sleep(RETRY_PAUSE) => {}
             // An error means that openraft stopped; the next round finds out.
@@ -145,39 +141,13 @@ async fn round(shared: &Shared, asks: &mut Vec<Ask>) -> Round {
 }
 
 async fn ask_quorum(shared: &Shared, lease: bool, deadline: Instant) -> Round {
-    let mut policies = if lease { vec![ReadPolicy::LeaseRead] } else { Vec::new() };
-    policies.push(ReadPolicy::ReadIndex);
-    let round = shared.peers.confirmations.begin_round();
-    for policy in policies {
-        let by_lease = policy == ReadPolicy::LeaseRead;
-        match timeout_at(deadline, shared.raft.get_read_linearizer(policy)).await {
-            Ok(Ok(linearizer)) => {
-                let read = linearizer.read_log_id();
-                if is_confirmed(shared, read.log_id().leader_id.term, round, by_lease).await {
-                    return Round::Index(read.index());
-                }
-            }
-            Ok(Err(RaftError::APIError(
-                LinearizableReadError::ForwardToLeader(_) | LinearizableReadError::QuorumNotEnough(_),
-            ))) => {}
-            Ok(Err(RaftError::Fatal(fatal))) => return Round::Failed(ReadError::Fatal(fatal.to_string())),
-            Err(_elapsed) => return Round::Again,
-        }
+    let age_max = if lease { shared.config.read_lease() } else { Duration::ZERO };
+    let option = LinearizerOption::new(Some(age_max), true).with_wait_timeout(shared.quorum_timeout());
+    match timeout_at(deadline, shared.raft.get_read_linearizer(option)).await {
+        Ok(Ok(linearizer)) => Round::Index(linearizer.read_log_id().index()),
+        Ok(Err(RaftError::Fatal(fatal))) => Round::Failed(ReadError::Fatal(fatal.to_string())),
+        Ok(Err(RaftError::APIError(_))) | Err(_) => Round::Again,
     }
-    Round::Again
-}
-
-/// Whether a majority follows this leader of `term`, by heartbeats of this `round` or within the lease; see [`crate::network::confirmations`].
-async fn is_confirmed(shared: &Shared, term: u64, round: u64, by_lease: bool) -> bool {
-    let members = Arc::clone(&shared.raft.server_metrics().borrow_watched().membership_config);
-    let lease = shared.config.lease();
-    let counts =
-        |sent: &Sent| sent.term == term && if by_lease { sent.at.elapsed() < lease } else { sent.round >= round };
-    let voters = members.membership().get_joint_config();
-    let confirmed = shared.peers.confirmations.by_majority(shared.config.node_id, voters, counts);
-    // A heartbeat may wait for the answer to the one before it.
-    let limit = if by_lease { Duration::ZERO } else { lease + shared.peers.distances.farthest(&shared.voters()) * 2 };
-    timeout(limit, confirmed).await.is_ok()
 }
 
 async fn ask_leader(shared: &Shared, node: NodeId, address: &str, lease: bool, deadline: Instant) -> Round {

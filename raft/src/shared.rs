@@ -102,7 +102,7 @@ impl Shared {
 
     /// Whether a majority has answered the leader that this node knows within an election timeout, and that leader this node.
     pub(crate) fn has_quorum(&self) -> bool {
-        let limit = self.config.election_timeout_max + self.peers.distances.farthest(&self.voters()) * 2;
+        let limit = self.quorum_timeout();
         let silence = match self.route() {
             Route::Nowhere => None,
             Route::There { node, .. } => {
@@ -112,6 +112,11 @@ impl Shared {
             Route::Here => Some(self.quorum_silence()),
         };
         silence.is_some_and(|silence| silence <= limit)
+    }
+
+    /// How long a majority may be silent before the quorum counts as lost.
+    pub(crate) fn quorum_timeout(&self) -> Duration {
+        self.config.election_timeout_max + self.peers.distances.farthest(&self.voters()) * 2
     }
 
     /// How long no majority has answered this node, which leads. One that was elected a moment ago has the votes of one.

@@ -13,6 +13,7 @@ use zyflow_storage::types::{NodeId, NodeInfo};
 
 use crate::config::millis;
 use crate::fatal::panicked;
+use crate::readiness::Progress;
 use crate::shared::{Route, Shared, stopped};
 
 /// How often the published status follows numbers that move all the time.
@@ -85,6 +86,8 @@ pub struct Status {
     pub millis_since_quorum_ack: Option<u64>,
     /// Whether a majority has answered the leader within an election timeout, as far as this node can tell.
     pub has_quorum: bool,
+    /// Why a write sent to this node can't commit now.
+    pub write_obstacle: Option<String>,
     /// Why it serves nothing any more: it has failed, or is out of service.
     pub fatal: Option<String>,
 }
@@ -122,13 +125,14 @@ impl Shared {
             snapshot: index(raft.snapshot),
             purged: index(raft.purged),
             voters: addresses(membership.voter_ids().collect()),
-            learners: addresses(membership.learner_ids().collect()),
+            learners: addresses(membership.non_write_voter_ids().collect()),
             api_addresses: membership.nodes().filter_map(api).collect(),
             removed: self.removed.borrow().clone(),
             is_changing: membership.get_joint_config().len() > 1,
             matched: self.matched(),
             millis_since_quorum_ack: raft.last_quorum_acked.map(|_| millis(self.quorum_silence())),
             has_quorum,
+            write_obstacle: self.write_obstacle(),
             fatal: self.failure(),
         }
     }
@@ -142,6 +146,9 @@ impl Shared {
             Route::There { .. } | Route::Nowhere => None,
         };
         self.peers.note_quorum(self.config.node_id, acked);
+        let members = Arc::clone(&self.raft.server_metrics().borrow_watched().membership_config);
+        let (voters, timeout) = (members.membership().get_joint_config().clone(), self.quorum_timeout());
+        self.peers.responses.lock().configure(voters, timeout);
     }
 }
 
@@ -149,7 +156,8 @@ impl Shared {
 /// Also tells the connections where the members are and whether this leader has a majority, and notes openraft's own end, a panic too, as
 /// the fatal reason, if nothing said it before.
 pub(crate) async fn publish(shared: Arc<Shared>, status: watch::Sender<Status>, mut stop: watch::Receiver<bool>) {
-    let mut server = shared.raft.server_metrics();
+    let mut server = shared.leadership();
+    let mut progress = Progress::default();
     let mut fatal = shared.fatal.subscribe();
     let mut interval = tokio::time::interval(STATUS_INTERVAL);
     interval.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
@@ -174,6 +182,7 @@ pub(crate) async fn publish(shared: Arc<Shared>, status: watch::Sender<Status>, 
             }
         }
         shared.note_quorum();
+        progress.sample(&shared);
         let now = shared.status();
         if now.leader.is_some() && led_term.replace(now.term).is_some_and(|before| before != now.term) {
             shared.counters.leader_changes.add(1);

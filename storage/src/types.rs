@@ -4,8 +4,6 @@
 //! answers with [`Applied`]. Leader ids are of the standard kind, at most one leader per term, so a log id is
 //! (term, index) as in the Raft paper.
 
-pub mod runtime;
-
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -74,7 +72,6 @@ openraft::declare_raft_types!(
         Node = NodeInfo,
         Term = u64,
         LeaderId = openraft::impls::leader_id_std::LeaderId<Self::Term, Self::NodeId>,
-        AsyncRuntime = runtime::Runtime,
 );
 
 /// (term, node) of a candidate or leader.
@@ -88,7 +85,7 @@ pub type Vote = openraft::alias::VoteOf<TypeConfig>;
 /// One entry of the log.
 pub type Entry = openraft::alias::EntryOf<TypeConfig>;
 /// What an entry carries: nothing, a sealed batch, or a membership.
-pub type EntryPayload = openraft::EntryPayload<Payload, NodeId, NodeInfo>;
+pub type EntryPayload = openraft::EntryPayload<Payload, Membership>;
 /// Voters, learners and their addresses.
 pub type Membership = openraft::Membership<NodeId, NodeInfo>;
 /// A membership with the log id of the entry that brought it.

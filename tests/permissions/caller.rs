@@ -145,8 +145,14 @@ impl Caller {
     }
 
     /// Gives a command.
-    pub async fn propose(&mut self, body: v1::propose_request::Body) -> Result<(), Refusal> {
-        let request = v1::ProposeRequest { body: Some(body), ..Default::default() };
+    pub async fn propose(
+        &mut self,
+        body: v1::propose_request::Body,
+        step: Option<v1::step::Step>,
+    ) -> Result<(), Refusal> {
+        let extension =
+            step.is_some().then(|| Box::new(v1::Extension { steps: vec![v1::Step { step }], ..Default::default() }));
+        let request = v1::ProposeRequest { body: Some(body), extension, ..Default::default() };
         for path in ["/zyflow.v1.Propose/ProposeOne", "/zyflow.v1.Propose/Propose"] {
             let answer = self.ask(path, request.encode_to_vec()).await?;
             let answer = v1::ProposeResponse::decode(answer).map_err(|error| Refusal::Broken(error.into()))?;
@@ -214,6 +220,10 @@ fn request(path: &str, folder: &Path) -> Vec<u8> {
         "/zyflow.v1.Auth/GrantPermission" => {
             let role = v1::Role::Reader.into();
             v1::GrantPermissionRequest { name: "somebody".to_owned(), project: None, role }.encode_to_vec()
+        }
+        "/zyflow.v1.Auth/RevokeCredential" => {
+            let target = Some(v1::revoke_credential_request::Target::UnlistedOf("somebody".to_owned()));
+            v1::RevokeCredentialRequest { target }.encode_to_vec()
         }
         "/zyflow.v1.Auth/RevokePermission" => {
             v1::RevokePermissionRequest { name: "somebody".to_owned(), project: None }.encode_to_vec()

@@ -287,6 +287,11 @@ impl RaftLogStorage<TypeConfig> for ModelLog {
     }
 
     async fn save_vote(&mut self, vote: &Vote) -> Result<(), io::Error> {
+        let last = self.reader.0.state().memory.last();
+        let is_campaign = !vote.committed && vote.leader_id.voted_for == self.node;
+        if is_campaign && last.is_some_and(|last| last.leader_id.term >= vote.leader_id.term) {
+            self.facts.fail("a node campaigns only in a new term", format!("{vote} after entry {last:?}"));
+        }
         self.finish(Op::Vote(*vote)).await
     }
 

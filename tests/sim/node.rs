@@ -19,7 +19,7 @@ use zyflow_raft::{Clock, Consensus, ConsensusConfig, Consistency, NodeId, NodeIn
 use zyflow_storage::tables::{Synchronous, Tables, TablesConfig};
 
 use crate::Plant;
-use crate::facts::Facts;
+use crate::facts::{Disks, Facts};
 use crate::log::{Disk, ModelLog};
 use crate::net::{CLUSTER, SimNet, host_of};
 
@@ -104,6 +104,16 @@ impl Machine {
     /// What runs on it now.
     pub fn running(&self) -> Option<Running> {
         self.slot().clone()
+    }
+
+    /// Checks the safety invariants against this node's state, if it runs.
+    pub fn check(&self, disks: &Disks<'_>) {
+        let Some(running) = self.running() else { return };
+        let digest = || {
+            let (revision, digest) = running.tables.digest().expect("the tables of a running node have a digest");
+            (revision.0, digest)
+        };
+        self.facts.look(self.id, &running.consensus.status(), digest, disks);
     }
 
     fn slot(&self) -> MutexGuard<'_, Option<Running>> {

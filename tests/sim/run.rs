@@ -170,14 +170,7 @@ impl Run {
             are_audited: self.plant != Some(Plant::AckBeforeDurable),
         };
         for machine in &self.machines {
-            if let Some(running) = machine.running() {
-                let digest = || {
-                    let (revision, digest) =
-                        running.tables.digest().expect("the tables of a running node have a digest");
-                    (revision.0, digest)
-                };
-                self.facts.look(machine.id, &running.consensus.status(), digest, &disks);
-            }
+            machine.check(&disks);
         }
         Some(has_finished)
     }

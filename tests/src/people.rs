@@ -35,3 +35,18 @@ pub fn certify(folder: &Path, role: &str, name: &str) -> anyhow::Result<()> {
     let folder = folder.to_str().context("a UTF-8 path")?;
     zyflow_client::certificates::make(&[folder, "dev", role, name]).map_err(anyhow::Error::msg)
 }
+
+/// Restarts every node with the CA's key and a join port.
+///
+/// # Errors
+/// If a node doesn't start.
+pub async fn allow_invitations(harness: &mut Harness) -> anyhow::Result<()> {
+    let key = harness.cluster.layout().dir().join("certs/ca.key");
+    let addresses = std::cell::RefCell::new(crate::spare::free_addresses::<9>()?.into_iter());
+    harness
+        .configure(|config| {
+            let address = addresses.borrow_mut().next().unwrap_or_default();
+            format!("{config}\n[join]\nlisten = '{address}'\nadvertise = '{address}'\nca_key = '{}'\n", key.display())
+        })
+        .await
+}

@@ -27,7 +27,7 @@ impl Team {
         let mut team = Self { agents: BTreeMap::new(), harness: Harness::start(nodes).await? };
         for name in ["forge", "ann", "bob"] {
             let home = team.harness.folder().join(name);
-            fs::create_dir_all(home.join("app"))?;
+            fs::create_dir_all(&home)?;
             fs::write(
                 home.join(".gitconfig"),
                 format!(
@@ -51,6 +51,25 @@ impl Team {
         Ok(team)
     }
 
+    /// A cluster with the live project `app`, whose users have joined by invitation and synced their folders.
+    pub async fn invited(nodes: u64, users: &[(&str, &str)]) -> anyhow::Result<Self> {
+        let mut team = Self { agents: BTreeMap::new(), harness: Harness::start(nodes).await? };
+        people::allow_invitations(&mut team.harness).await?;
+        team.must("ann", "admin project create app; plan | admin change create tasks.md --project app --from -")?;
+        for (name, role) in users {
+            team.must(name, &format!("zyflow join $(invitation {name} --role {role} --project app) ."))?;
+            team.play(&format!("{name}? test -e tasks.md")).await?;
+        }
+        Ok(team)
+    }
+
+    /// Runs a command in the background, until the team is dropped.
+    pub fn spawn(&mut self, name: &str, command: &str) -> anyhow::Result<()> {
+        let child = self.shell(name, &format!("exec {command} >../background.log 2>&1"))?.spawn()?;
+        self.agents.insert(name.to_owned(), child);
+        Ok(())
+    }
+
     /// A person's clone.
     #[must_use]
     pub fn folder(&self, name: &str) -> PathBuf {
@@ -64,6 +83,7 @@ impl Team {
     }
 
     fn shell(&self, name: &str, script: &str) -> anyhow::Result<Command> {
+        fs::create_dir_all(self.folder(name))?;
         let (top, mut shell) = (self.harness.folder(), Command::new("sh"));
         let path = format!("{}:{}", binary("zyflow")?.with_file_name("").display(), std::env::var("PATH")?);
         shell.args(["-ec", &format!("{FUNCTIONS}\n{script}")]).current_dir(self.folder(name)).stdin(Stdio::null());
@@ -110,6 +130,12 @@ impl Drop for Team {
     fn drop(&mut self) {
         for agent in self.agents.values_mut() {
             drop(agent.kill().and_then(|()| agent.wait()));
+        }
+        // Agents that `zyflow join` has started.
+        for home in fs::read_dir(self.harness.folder()).into_iter().flatten().flatten() {
+            if home.path().join("client.endpoints").exists() {
+                drop(self.run(&home.file_name().to_string_lossy(), "zyflow agent stop"));
+            }
         }
     }
 }

@@ -51,6 +51,10 @@ settle() { zyflow checkout rescan .; }
 
 admin() { zyflow --profile "$HOME/../dev/client.toml" "$@"; }
 
+# field NAME prints that line of a command's result.
+field() { sed -n "s/^$1  *//p"; }
+invitation() { admin invite "$@" | field 'then  *zyflow join'; }
+
 # Runs zyflow outside every worktree.
 remote() { (cd && zyflow "$@"); }
 

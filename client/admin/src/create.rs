@@ -16,7 +16,7 @@ use zyflow_platform::make_private_folder;
 use zyflow_sdk::{Client, ClientError, Profile};
 
 use crate::certificates;
-use crate::join::{JoinError, listen, write_toml};
+use crate::join::{JoinError, listen, write_profile, write_toml};
 use crate::node_config::{HttpSection, JoinSection, LogSection, NodeConfig, NodeSection, PortSection, TlsSection};
 use crate::service::{PORTS, hand_over, make_data};
 
@@ -152,7 +152,12 @@ fn fill(
         api: port(&api)?,
         http: HttpSection { listen: "127.0.0.1:7301".to_owned() },
         log: LogSection::USUAL,
-        join: Some(JoinSection { listen: listen(&join)?.to_string(), advertise: join, ca_key: folder.join("ca.key") }),
+        join: Some(JoinSection {
+            listen: listen(&join)?.to_string(),
+            advertise: join,
+            ca_key: folder.join("ca.key"),
+            approve: false,
+        }),
     };
     write_toml(&folder.join("zyflowd.toml"), &config)?;
     // With the node's own certificate, for what the machine does by itself.
@@ -163,7 +168,7 @@ fn fill(
         cert: "node-1.pem".into(),
         key: "node-1.key".into(),
     };
-    write_toml(&folder.join("client.toml"), &own)?;
+    write_profile(&folder.join("client.toml"), &own)?;
     hand_over(folder).map_err(|source| JoinError::File { path: folder.to_owned(), source })?;
     make_data(wanted.zyflowd, folder).map_err(CreateError::Data)?;
 
@@ -179,7 +184,7 @@ fn fill(
     }
     let [ca, cert, key] = names.map(PathBuf::from);
     let profile = Profile { cluster: wanted.name.to_owned(), endpoints: vec![api], ca, cert, key };
-    write_toml(wanted.profile, &profile)?;
+    write_profile(wanted.profile, &profile)?;
     Client::new(&Profile::load(wanted.profile).map_err(ClientError::from)?)?;
     Ok(())
 }

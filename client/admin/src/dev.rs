@@ -64,6 +64,17 @@ pub struct DevCluster {
     _lock: File,
 }
 
+impl DevConfig {
+    /// Prepares the folder, and lets node 1 issue invitations.
+    ///
+    /// # Errors
+    /// As [`DevCluster::start`].
+    pub fn enable_invitations(&self) -> Result<(), DevError> {
+        let (layout, _lock) = setup::prepare(self, &self.zyflowd.clone().map_or_else(find_zyflowd, Ok)?)?;
+        setup::add_join_port(&layout)
+    }
+}
+
 impl DevCluster {
     /// Starts the cluster and returns once every node answers, there is a leader, and the demo project with a checkout on
     /// each node is there.

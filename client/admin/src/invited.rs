@@ -14,7 +14,7 @@ use zyflow_crypto::join::{Invitation, NodeKey};
 use zyflow_platform::make_private_folder;
 use zyflow_sdk::{Client, Profile};
 
-use crate::join::{JoinError, redeem, write_toml, write_whole};
+use crate::join::{JoinError, redeem, write_profile, write_whole};
 
 /// Exchanges a link for a certificate, and writes the profile.
 ///
@@ -24,10 +24,40 @@ pub async fn accept(invitation: &Invitation, profile: &Path, within: Duration) -
     if profile.exists() {
         return Err(JoinError::HasProfile(profile.to_owned()));
     }
+    let made = exchange(invitation, profile, "", within).await?;
+    write_profile(profile, &made)?;
+    Ok(made)
+}
+
+/// Exchanges a link for a profile that is to replace the one at `profile`, whose files stay as they are.
+///
+/// # Errors
+/// As [`accept`].
+pub async fn accept_again(invitation: &Invitation, profile: &Path, within: Duration) -> Result<Profile, JoinError> {
+    // A new key for each link: the old one may be revoked.
+    exchange(invitation, profile, &format!("-{:.8}", invitation.secret_hash().to_hex()), within).await
+}
+
+/// Replaces a profile, and keeps the old one with the ending `.old`.
+///
+/// # Errors
+/// If a file can't be written.
+pub fn replace(path: &Path, new: &Profile) -> Result<(), JoinError> {
+    let old = path.with_extension("old");
+    std::fs::copy(path, &old).map_err(|source| JoinError::File { path: old, source })?;
+    write_profile(path, new)
+}
+
+async fn exchange(
+    invitation: &Invitation,
+    profile: &Path,
+    suffix: &str,
+    within: Duration,
+) -> Result<Profile, JoinError> {
     let folder = profile.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
     let made = make_private_folder(folder);
     made.map_err(|source| JoinError::File { path: folder.to_owned(), source })?;
-    let name = |ending: &str| PathBuf::from(format!("client-{}.{ending}", invitation.name));
+    let name = |ending: &str| PathBuf::from(format!("client-{}{suffix}.{ending}", invitation.name));
     let (cert, key) = (name("pem"), name("key"));
     let key_path = folder.join(&key);
     let own = if key_path.exists() {
@@ -41,6 +71,7 @@ pub async fn accept(invitation: &Invitation, profile: &Path, within: Duration) -
         node_id: 0,
         secret: invitation.secret().to_vec(),
         request: own.request()?,
+        machine: zyflow_platform::machine_name(),
         name: invitation.name.clone(),
     };
     let (answer, cluster) = redeem(&invitation.address, invitation.ca, request, within).await?;
@@ -48,8 +79,11 @@ pub async fn accept(invitation: &Invitation, profile: &Path, within: Duration) -
         return Err(JoinError::Waits { name: invitation.name.clone(), key: answer.waits });
     }
     // Beside the certificates of another cluster nothing is taken away.
-    let ca =
-        PathBuf::from(if folder.join("ca.pem").exists() { format!("{cluster}-ca.pem") } else { "ca.pem".to_owned() });
+    let ca = PathBuf::from(if folder.join("ca.pem").exists() {
+        format!("{cluster}{suffix}-ca.pem")
+    } else {
+        "ca.pem".to_owned()
+    });
     write_whole(&folder.join(&ca), &answer.authorities)?;
     write_whole(&folder.join(&cert), &answer.certificate)?;
     let endpoints = answer.members.iter().map(|member| member.api_address.clone()).filter(|api| !api.is_empty());
@@ -57,6 +91,6 @@ pub async fn accept(invitation: &Invitation, profile: &Path, within: Duration) -
     // What can't be used isn't left behind as a profile.
     let at = |path: &Path| folder.join(path);
     Client::new(&Profile { ca: at(&made.ca), cert: at(&made.cert), key: at(&made.key), ..made.clone() })?;
-    write_toml(profile, &made)?;
+
     Ok(made)
 }

@@ -27,7 +27,8 @@ use zyflow_sdk::channel::{joining_channel, status_error};
 use zyflow_sdk::{ClientError, Profile};
 use zyflow_stdx::atomic_file;
 
-use crate::node_config::{HttpSection, LogSection, NodeConfig, NodeSection, PortSection, TlsSection};
+use crate::node_config::{HttpSection, JoinSection, LogSection, NodeConfig, NodeSection, PortSection, TlsSection};
+use crate::service::PORTS;
 
 /// Says whom a folder is for; there from its beginning.
 const MARK_FILE: &str = "joining";
@@ -87,7 +88,9 @@ pub enum JoinError {
     #[error("{0} isn't empty, and wasn't made for this token: nothing was changed; choose a new folder")]
     Occupied(PathBuf),
     /// Somebody's profile.
-    #[error("the profile {0} exists already, so nothing was changed; choose another file with --profile FILE")]
+    #[error(
+        "the profile {0} exists already, so nothing was changed; replace it with --reattach, or choose another file with --profile FILE"
+    )]
     HasProfile(PathBuf),
     /// A data key of something else.
     #[error(
@@ -201,7 +204,13 @@ pub async fn prepare_in(
         key
     };
     let (secret, request) = (token.secret().to_vec(), key.request()?);
-    let request = v1::RedeemRequest { node_id: token.node_id, secret, request, name: String::new() };
+    let request = v1::RedeemRequest {
+        node_id: token.node_id,
+        secret,
+        request,
+        name: String::new(),
+        machine: zyflow_platform::machine_name(),
+    };
     let (answer, cluster) = redeem(&token.address, token.ca, request, within).await?;
     if !answer.waits.is_empty() {
         return Err(JoinError::Waits { name: format!("node-{}", token.node_id), key: answer.waits });
@@ -228,6 +237,7 @@ pub async fn prepare_in(
         cert: "node.pem".into(),
         key: "node.key".into(),
     };
+    let join = join_section(&folder, &answer, &addresses.peer)?;
     let config = NodeConfig {
         node: NodeSection {
             id: token.node_id,
@@ -247,11 +257,32 @@ pub async fn prepare_in(
         api: PortSection { listen: api.to_string(), advertise: addresses.api.clone() },
         http: HttpSection { listen: addresses.http.to_string() },
         log: LogSection::USUAL,
-        join: None,
+        join,
     };
     write_toml(&prepared.config, &config)?;
-    write_toml(&prepared.profile, &profile)?;
+    write_profile(&prepared.profile, &profile)?;
     Ok(prepared)
+}
+
+/// Stores the CA's key, if the token included it, and chooses the join port.
+fn join_section(folder: &Path, answer: &v1::RedeemResponse, peer: &str) -> Result<Option<JoinSection>, JoinError> {
+    if answer.ca_key.is_empty() {
+        return Ok(None);
+    }
+    let ca_key = folder.join("ca.key");
+    if !ca_key.exists() {
+        zyflow_crypto::create_private_file(&ca_key, answer.ca_key.as_bytes())
+            .map_err(|error| JoinError::File { path: ca_key.clone(), source: io::Error::other(error) })?;
+    }
+    // As far from the peer port as by default, or the next free one where nodes share a machine.
+    let mut local = listen(peer)?;
+    let usual = local.port().checked_add(PORTS[2] - PORTS[0]).unwrap_or(PORTS[2]);
+    let is_taken = |port| {
+        std::net::TcpListener::bind((local.ip(), port)).is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse)
+    };
+    local.set_port((usual..=u16::MAX).find(|port| !is_taken(*port)).unwrap_or(usual));
+    let advertise = format!("{}:{}", peer.rsplit_once(':').unwrap_or_default().0, local.port());
+    Ok(Some(JoinSection { listen: local.to_string(), advertise, ca_key, approve: answer.approve }))
 }
 
 /// Makes the folder, or sees that an earlier try with this token made it: nothing that others put there is touched.
@@ -314,6 +345,11 @@ pub(crate) fn listen(address: &str) -> Result<SocketAddr, JoinError> {
     let (host, port) = address.rsplit_once(':').ok_or_else(wrong)?;
     let port = port.parse::<u16>().ok().filter(|port| *port > 0 && !host.is_empty()).ok_or_else(wrong)?;
     Ok(SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), port))
+}
+
+pub(crate) fn write_profile(path: &Path, profile: &Profile) -> Result<(), JoinError> {
+    zyflow_sdk::endpoints::reset(path).map_err(|source| JoinError::File { path: path.to_owned(), source })?;
+    write_toml(path, profile)
 }
 
 pub(crate) fn write_toml(path: &Path, value: &impl Serialize) -> Result<(), JoinError> {

@@ -48,6 +48,8 @@ pub(crate) struct JoinSection {
     pub(crate) listen: String,
     pub(crate) advertise: String,
     pub(crate) ca_key: PathBuf,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) approve: bool,
 }
 
 #[derive(Serialize)]

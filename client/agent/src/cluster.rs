@@ -14,6 +14,7 @@ use zyflow_api::v1;
 use zyflow_checkout::{Cluster, ClusterDocument, ClusterError, Touched, Undone, spec_block};
 use zyflow_machine::Level;
 use zyflow_machine::command::{Author, Body, Command};
+use zyflow_machine::forget::Texts;
 use zyflow_machine::id::{RecordId, RequestId, Revision};
 use zyflow_machine::outcome::Outcome;
 use zyflow_machine::record::{Project, TaskFields};
@@ -62,14 +63,16 @@ impl AgentCluster {
             Ok(Ok(answer)) => Ok(answer),
             // The node doesn't keep that revision, so asking again won't help.
             Ok(Err(error)) if error.code() == Code::Revision => Err(ClusterError::NotKept(error.to_string())),
-            Ok(Err(error)) => Err(unavailable(&error)),
+            Ok(Err(error)) => Err(cluster_error(&error)),
             Err(error) => Err(ClusterError::Unavailable(error.to_string())),
         }
     }
 }
 
-fn unavailable(error: &ClientError) -> ClusterError {
-    ClusterError::Unavailable(error.to_string())
+fn cluster_error(error: &ClientError) -> ClusterError {
+    let is_refusal =
+        matches!(error, ClientError::Service { .. }) && [Code::Invalid, Code::Denied].contains(&error.code());
+    if is_refusal { ClusterError::Refused(error.to_string()) } else { ClusterError::Unavailable(error.to_string()) }
 }
 
 /// A read of the past, on whichever node answers.
@@ -95,7 +98,7 @@ impl Cluster for AgentCluster {
         // On the runtime that the connections live on.
         let deciding = self.runtime.spawn(async move { client.decide(&command, false, 0, PROPOSE_TIMEOUT).await });
         let decided = deciding.await.map_err(|error| ClusterError::Unavailable(error.to_string()))?;
-        let outcome = decided.map_err(|error| unavailable(&error))?.outcome;
+        let outcome = decided.map_err(|error| cluster_error(&error))?.outcome;
         if let Some(revision) = decided_at(&outcome) {
             if is_edit && matches!(outcome, Outcome::Accepted { .. }) {
                 let link = Arc::clone(&self.following.link);
@@ -110,8 +113,8 @@ impl Cluster for AgentCluster {
         Ok(outcome)
     }
 
-    fn project(&self, name: &str) -> Result<Option<(RecordId, Project)>, ClusterError> {
-        Ok(self.following.link.mirror.project().filter(|(_, project)| project.name == name))
+    fn project(&self, _name: &str) -> Result<Option<(RecordId, Project)>, ClusterError> {
+        Ok(self.following.link.mirror.project())
     }
 
     fn paths(&self, _project: RecordId) -> Result<Vec<(String, RecordId, bool)>, ClusterError> {
@@ -163,14 +166,21 @@ impl Cluster for AgentCluster {
 
     async fn git(&self, request: v1::GitRequest, _author: &str) -> Result<v1::GitResponse, ClusterError> {
         let client = self.client()?;
+        let request = v1::GitRequest { project_id: self.following.link.pin().map(RecordId::to_u64), ..request };
         let call = self.runtime.spawn(async move { client.git(request, PROPOSE_TIMEOUT).await });
-        call.await.map_err(|error| ClusterError::Unavailable(error.to_string()))?.map_err(|error| {
-            if [Code::Invalid, Code::Denied].contains(&error.code()) {
-                ClusterError::Refused(error.to_string())
-            } else {
-                unavailable(&error)
-            }
-        })
+        call.await.map_err(|error| ClusterError::Unavailable(error.to_string()))?.map_err(|error| cluster_error(&error))
+    }
+
+    fn original_files(&self, _project: RecordId) -> Result<Option<Vec<String>>, ClusterError> {
+        Ok(self.following.link.mirror.original_files())
+    }
+
+    fn forgetting(&self) -> (Revision, Texts) {
+        (self.following.link.mirror.forgotten(), Texts::default())
+    }
+
+    fn knows_forgotten_texts(&self) -> bool {
+        false
     }
 
     fn level(&self) -> Level {

@@ -7,7 +7,7 @@
 //! ```
 //! A node says nothing while nothing happens in the project. Whoever waits for a revision that others made asks for it ([`Link::reach`]).
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use parking_lot::{Mutex, MutexGuard};
@@ -21,7 +21,7 @@ use zyflow_api::v1::follow_response::Item;
 use zyflow_api::v1::sync_client::SyncClient;
 use zyflow_api::v1::{ErrorCode, FollowRequest};
 use zyflow_api::{ConvertError, MESSAGE_BYTES_MAX};
-use zyflow_machine::id::Revision;
+use zyflow_machine::id::{RecordId, Revision};
 use zyflow_sdk::channel::status_error;
 use zyflow_sdk::{Client, ClientError};
 use zyflow_stdx::Backoff;
@@ -65,21 +65,42 @@ pub(super) struct Link {
     pub(super) call_again: Notify,
     breakers: Mutex<Breakers>,
     project: String,
+    /// Once this is set, the project is followed under any name.
+    id: OnceLock<RecordId>,
     standing: watch::Sender<Standing>,
     wanted: watch::Sender<Revision>,
 }
 
 impl Link {
     /// For the project of this name. Nothing is here before [`Link::run`].
-    pub(super) fn new(project: &str) -> Self {
+    pub(super) fn new(project: &str, id: Option<RecordId>) -> Self {
         let away = Standing::Away { since: SystemTime::now(), reason: "no node has answered yet".to_owned() };
         Self {
             mirror: Mirror::default(),
             call_again: Notify::new(),
             breakers: Mutex::default(),
             project: project.to_owned(),
+            id: id.map_or_else(OnceLock::new, OnceLock::from),
             standing: watch::Sender::new(away),
             wanted: watch::Sender::new(Revision::default()),
+        }
+    }
+
+    /// Ties the link to the project that it has found.
+    pub(super) fn pin(&self) -> Option<RecordId> {
+        let (id, _) = self.mirror.project()?;
+        Some(*self.id.get_or_init(|| id))
+    }
+
+    pub(super) fn follows(&self, name: &str, id: Option<RecordId>) -> bool {
+        match (self.id.get(), id) {
+            (pinned, Some(id)) => pinned == Some(&id),
+            (None, None) => self.project == name,
+            // The name of a deleted project may belong to a new one.
+            (Some(_), None) => {
+                !matches!(*self.standing.borrow(), Standing::Refused(_))
+                    && self.mirror.project().is_some_and(|(_, project)| project.name == name)
+            }
         }
     }
 
@@ -176,7 +197,12 @@ impl Link {
             address: address.to_owned(),
             reason: format!("{address} closed the connection"),
         };
-        let begin = Begin { project: self.project.clone(), known: self.mirror.has(), knows_git: true };
+        let begin = Begin {
+            project: self.project.clone(),
+            known: self.mirror.has(),
+            knows_git: true,
+            project_id: self.id.get().map(|id| id.to_u64()),
+        };
         let ask = |item| FollowRequest { item: Some(item) };
         questions.send(ask(Asked::Begin(begin))).await.map_err(|_| gone())?;
         let mut node = SyncClient::new(client.channel(node, 0)).max_decoding_message_size(MESSAGE_BYTES_MAX);
@@ -221,8 +247,8 @@ pub(super) struct Following {
 
 impl Following {
     /// Begins to follow a project.
-    pub(super) fn begin(project: &str, clients: watch::Receiver<Way>, runtime: &Runtime) -> Self {
-        let (link, stop) = (Arc::new(Link::new(project)), CancellationToken::new());
+    pub(super) fn begin(project: &str, id: Option<RecordId>, clients: watch::Receiver<Way>, runtime: &Runtime) -> Self {
+        let (link, stop) = (Arc::new(Link::new(project, id)), CancellationToken::new());
         runtime.spawn(Arc::clone(&link).run(clients, stop.clone()));
         Self { link, _stop: stop.drop_guard() }
     }

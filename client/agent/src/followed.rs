@@ -21,7 +21,7 @@ impl Followed {
     /// The certificates of the profile can't be used.
     pub fn begin(profile: &Profile, project: &str) -> Result<Self, ClientError> {
         let (way, clients) = watch::channel(Ok(Client::resting(profile)?));
-        Ok(Self { following: Following::begin(project, clients, &Runtime::current()), _way: way })
+        Ok(Self { following: Following::begin(project, None, clients, &Runtime::current()), _way: way })
     }
 
     /// The revision that this is the state of, as it moves; 0 = nothing is here yet.

@@ -21,6 +21,7 @@ pub(super) async fn run(checkouts: &Checkouts<AgentHome>, way: &watch::Sender<Wa
     let (mut sent, mut due) = (v1::Workstation::default(), Instant::now());
     loop {
         sleep(CHECK_INTERVAL).await;
+        checkouts.follow_projects().await;
         let all = checkouts.all().await;
         let brief =
             |(binding, status): &(_, _)| v1::Checkout { dirtied: Vec::new(), ..answers::checkout(binding, status) };

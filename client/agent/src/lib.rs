@@ -26,7 +26,6 @@ pub use follow::Standing;
 pub use followed::Followed;
 pub use local::connect;
 
-use std::collections::BTreeMap;
 use std::fs::{File, TryLockError};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -44,7 +43,7 @@ use tokio_util::sync::CancellationToken;
 use zyflow_api::v1;
 use zyflow_checkout::{Config, StateSeal, Timing, WritePolicy};
 use zyflow_crypto::{KeyFileError, LocalKey, LocalKeyError, create_key_file, holder_in, load_key_ring};
-use zyflow_machine::id::Revision;
+use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::signature::of_agent;
 use zyflow_platform::{end_process, machine_name, make_private_folder};
 use zyflow_sdk::renewal::{is_due, renew, renew_ended};
@@ -53,11 +52,8 @@ use zyflow_sdk::{Client, ClientError, Code, Failure, Profile};
 use zyflow_supervisor::list::{Binding, List};
 use zyflow_supervisor::{Checkouts, CheckoutsError, Home, LocalSeal};
 
-/// How often it is looked whether the certificate must be renewed, or was.
-const RENEWAL_INTERVAL: Duration = Duration::from_hours(1);
-
-/// The same while there is no usable certificate.
-const UNUSABLE_INTERVAL: Duration = Duration::from_secs(10);
+/// How often the certificate and the endpoints are checked. Timers stop during sleep, so this is short.
+const PROFILE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// How long a renewal may take.
 const RENEWAL_DEADLINE: Duration = Duration::from_secs(30);
@@ -259,6 +255,19 @@ pub fn forget(places: &Places) -> Result<(), AgentError> {
     Ok(())
 }
 
+/// Moves a stopped agent's state to where the agent of a restored cluster looks for it. It can be repeated.
+///
+/// # Errors
+/// If a file can't be moved, or the destination has a state of its own.
+pub fn move_state(from: &Places, to: &Places) -> Result<(), AgentError> {
+    for (old, new) in [(&from.state, &to.state), (&from.key, &to.key)] {
+        if old != new && old.exists() {
+            std::fs::rename(old, new).map_err(|source| AgentError::File { path: new.clone(), source })?;
+        }
+    }
+    Ok(())
+}
+
 fn way(profile: &Path) -> Way {
     let client = Profile::load(profile).map_err(ClientError::from).and_then(|profile| Client::resting(&profile));
     client.map_err(|error| error.to_string().into())
@@ -273,10 +282,11 @@ async fn keep_certificate(path: &Path, way_out: &watch::Sender<Way>) {
             // Where nobody can, `zyflow agent status` has the reason, and it is tried again.
             drop(renew_ended(&profile, RENEWAL_DEADLINE).await);
             let client = way_out.borrow().clone();
-            if let Ok(client) = client
-                && is_due(&profile)
-            {
-                drop(renew(&client, &profile, RENEWAL_DEADLINE).await);
+            if let Ok(client) = client {
+                if is_due(&profile) {
+                    drop(renew(&client, &profile, RENEWAL_DEADLINE).await);
+                }
+                zyflow_sdk::endpoints::refresh(&client, path, RENEWAL_DEADLINE).await;
             }
         }
         let now = certificate(path);
@@ -284,14 +294,14 @@ async fn keep_certificate(path: &Path, way_out: &watch::Sender<Way>) {
             used = now;
             drop(way_out.send_replace(way(path)));
         }
-        tokio::time::sleep(if way_out.borrow().is_ok() { RENEWAL_INTERVAL } else { UNUSABLE_INTERVAL }).await;
+        tokio::time::sleep(PROFILE_INTERVAL).await;
     }
 }
 
 /// What the profile and its certificate say now.
-fn certificate(profile: &Path) -> Option<(Vec<u8>, Vec<u8>)> {
+fn certificate(profile: &Path) -> Option<(Vec<u8>, Profile)> {
     let loaded = Profile::load(profile).ok()?;
-    Some((std::fs::read(profile).ok()?, std::fs::read(loaded.cert).ok()?))
+    Some((std::fs::read(&loaded.cert).ok()?, loaded))
 }
 
 /// An agent, as its checkouts see it.
@@ -303,29 +313,29 @@ pub(crate) struct AgentHome {
     runtime: Runtime,
     list: List,
     /// Projects that checkouts or others follow.
-    projects: Mutex<BTreeMap<String, Weak<Following>>>,
+    projects: Mutex<Vec<Weak<Following>>>,
 }
 
 impl AgentHome {
-    fn projects(&self) -> MutexGuard<'_, BTreeMap<String, Weak<Following>>> {
+    fn projects(&self) -> MutexGuard<'_, Vec<Weak<Following>>> {
         self.projects.lock()
     }
 
     /// Follows a project, as long as somebody has what this gives.
-    fn follow(&self, project: &str) -> Arc<Following> {
+    fn follow(&self, project: &str, id: Option<RecordId>) -> Arc<Following> {
         let mut projects = self.projects();
-        projects.retain(|_, following| following.strong_count() > 0);
-        if let Some(following) = projects.get(project).and_then(Weak::upgrade) {
+        projects.retain(|following| following.strong_count() > 0);
+        if let Some(following) = projects.iter().filter_map(Weak::upgrade).find(|each| each.link.follows(project, id)) {
             return following;
         }
-        let following = Arc::new(Following::begin(project, self.clients.clone(), &self.runtime));
-        projects.insert(project.to_owned(), Arc::downgrade(&following));
+        let following = Arc::new(Following::begin(project, id, self.clients.clone(), &self.runtime));
+        projects.push(Arc::downgrade(&following));
         following
     }
 
     /// Ends the pauses of those that wait to call a node again.
     fn call_again(&self) {
-        for following in self.projects().values().filter_map(Weak::upgrade) {
+        for following in self.projects().iter().filter_map(Weak::upgrade) {
             following.link.call_again.notify_waiters();
         }
     }
@@ -333,7 +343,7 @@ impl AgentHome {
     /// The breaker of each node of the profile. Each project has a connection of its own, and the worst one counts.
     fn breakers(&self) -> Vec<v1::Breaker> {
         let Ok(client) = self.clients.borrow().clone() else { return Vec::new() };
-        let all: Vec<_> = self.projects().values().filter_map(Weak::upgrade).collect();
+        let all: Vec<_> = self.projects().iter().filter_map(Weak::upgrade).collect();
         let breaker = |address: &str| {
             let state = all.iter().map(|following| following.link.breakers().state(address)).max();
             v1::Breaker { service: address.to_owned(), state: state.unwrap_or_default().name().to_owned() }
@@ -343,20 +353,14 @@ impl AgentHome {
 
     /// Closes all breakers, and ends their pauses.
     fn reset_breakers(&self) {
-        for following in self.projects().values().filter_map(Weak::upgrade) {
+        for following in self.projects().iter().filter_map(Weak::upgrade) {
             *following.link.breakers() = Breakers::default();
         }
         self.call_again();
     }
 
-    /// How the connections stand, by project.
-    fn standings(&self) -> Vec<(String, Standing)> {
-        let projects = self.projects();
-        let standing = |(name, following): (&String, &Weak<Following>)| {
-            let following = following.upgrade()?;
-            Some((name.clone(), following.link.standing().borrow().clone()))
-        };
-        projects.iter().filter_map(standing).collect()
+    fn following(&self, binding: &Binding) -> Arc<Following> {
+        self.follow(&binding.project, binding.terms.project_id)
     }
 
     /// The history of the cluster that this agent's checkouts were bound in.
@@ -368,8 +372,7 @@ impl AgentHome {
     ///
     /// # Errors
     /// Why it isn't.
-    async fn wait_for(&self, project: &str) -> Result<String, String> {
-        let following = self.follow(project);
+    async fn wait_for(following: &Following) -> Result<String, String> {
         let (mut applied, standing) = (following.link.mirror.applied(), following.link.standing());
         let is_here = applied.wait_for(|applied| *applied > Revision::default());
         if let Ok(Ok(_)) = timeout(PROJECT_WAIT, is_here).await
@@ -390,11 +393,12 @@ impl Home for AgentHome {
     type Cluster = AgentCluster;
 
     fn open(&self, binding: &Binding) -> (AgentCluster, Config) {
-        let following = self.follow(&binding.project);
+        let following = self.following(binding);
         let cluster = AgentCluster { following, clients: self.clients.clone(), runtime: self.runtime.clone() };
         let config = Config {
             root: binding.root.clone(),
             project: binding.project.clone(),
+            terms: binding.terms.clone(),
             lineage: self.lineage().unwrap_or_default(),
             state_dir: self.list.state(binding),
             seal: Arc::clone(&self.seal),
@@ -409,8 +413,10 @@ impl Home for AgentHome {
 
     /// Not before the project is here: until then edits wait in their files.
     async fn may_begin(&self, binding: &Binding) -> Result<(), String> {
-        let lineage = self.wait_for(&binding.project).await?;
+        let following = self.following(binding);
+        let lineage = Self::wait_for(&following).await?;
         if self.lineage().is_none_or(|known| known == lineage) {
+            following.link.pin();
             return Ok(());
         }
         Err("this folder was synced with a different cluster than the profile's: remove the checkout, and add it again"

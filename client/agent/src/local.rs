@@ -1,6 +1,5 @@
 //! How `zyflow` talks to the agent of this machine: the calls about checkouts and breakers that a node has too, over a socket of the user's own.
 
-use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::future::ready;
 use std::io;
@@ -90,15 +89,16 @@ impl Local {
         let found = ask_disk(Path::new(&request.path), |path| folder_at(path, |_| Ok(()))).await;
         let root = found.flatten().map_err(ApiError::from)?;
         if wishes.only_policy {
-            self.checkouts.set_policy(&root, wishes.policy).await.map_err(ApiError::from)?;
+            self.checkouts.reconfigure(&root, wishes).await.map_err(ApiError::from)?;
             return Ok(self.added(&root).await);
         }
         let home = self.checkouts.home();
         // Held, so that what was read of the project is there for the engine.
-        let _following = home.follow(&request.project);
-        let lineage = home.wait_for(&request.project).await;
+        let following = home.follow(&request.project, None);
+        let lineage = AgentHome::wait_for(&following).await;
         let lineage = lineage.map_err(|reason| ApiError::new(ErrorCode::Precondition, reason))?;
-        let binding = Binding::new(root.clone(), &request.project, wishes.policy, wishes.convention, STATE);
+        let mut binding = Binding::new(root.clone(), &request.project, wishes.policy, wishes.convention, STATE);
+        (binding.terms.project_id, binding.terms.allowed) = (following.link.pin(), Some(wishes.allowed));
         let remember = |others: &[Binding]| match home.lineage() {
             Some(known) if known == lineage || !others.is_empty() => Ok(()),
             _ => home.list.write("lineage.json", &Some(&lineage)),
@@ -115,16 +115,15 @@ impl Local {
 
     /// All checkouts; why the cluster can't be reached stands with those that have nothing to send as well.
     async fn all(&self) -> Vec<(Binding, CheckoutStatus)> {
-        let standings: BTreeMap<String, Standing> = self.checkouts.home().standings().into_iter().collect();
         let mut all = self.checkouts.all().await;
         for (binding, status) in &mut all {
-            match standings.get(&binding.project) {
-                Some(Standing::Away { since, reason }) => {
-                    let offline = zyflow_checkout::Offline { since: *since, reason: reason.clone() };
-                    status.offline.get_or_insert(offline);
+            let standing = self.checkouts.home().following(binding).link.standing().borrow().clone();
+            match standing {
+                Standing::Away { since, reason } => {
+                    status.offline.get_or_insert(zyflow_checkout::Offline { since, reason });
                 }
-                Some(Standing::Refused(reason)) => status.paused = Some(reason.clone()),
-                Some(Standing::Connected) | None => {}
+                Standing::Refused(reason) => (status.paused, status.offline) = (Some(reason), None),
+                Standing::Connected => {}
             }
         }
         all

@@ -34,6 +34,8 @@ struct State {
     lineage: String,
     level: Option<Level>,
     is_git: bool,
+    forgotten: Revision,
+    original_files: Option<Vec<String>>,
     undone: Vec<Undone>,
     /// Everything before it isn't known to have been looked at: the revision of the last whole state.
     loaded: Revision,
@@ -140,6 +142,14 @@ impl Mirror {
         self.read().is_git
     }
 
+    pub(super) fn forgotten(&self) -> Revision {
+        self.read().forgotten
+    }
+
+    pub(super) fn original_files(&self) -> Option<Vec<String>> {
+        self.read().original_files.clone()
+    }
+
     pub(super) fn level(&self) -> Option<Level> {
         self.read().level
     }
@@ -207,27 +217,15 @@ impl State {
         let id = record_id("begin.project", begin.project)?;
         let level = u16::try_from(begin.level).map(Level).ok();
         let undone = begin.undone.iter().map(|undone| Undone { cut: Revision(undone.cut), at: Revision(undone.at) });
-        let undone = undone.collect();
-        if !begin.whole {
-            for part in parts {
-                self.add(part, revision);
-            }
-            (self.level, self.undone, self.is_git) = (level, undone, begin.is_git);
-            return Ok(());
+        if begin.whole {
+            *self = Self { lineage: begin.lineage, loaded: revision, id: Some(id), ..Self::default() };
         }
-        let mut whole = Self {
-            lineage: begin.lineage,
-            level,
-            is_git: begin.is_git,
-            undone,
-            loaded: revision,
-            id: Some(id),
-            ..Self::default()
-        };
+        (self.level, self.undone, self.is_git) = (level, undone.collect(), begin.is_git);
+        self.forgotten = Revision(begin.forgotten);
+        self.original_files = begin.original_files.map(|patterns| patterns.globs);
         for part in parts {
-            whole.add(part, revision);
+            self.add(part, revision);
         }
-        *self = whole;
         Ok(())
     }
 
@@ -337,14 +335,7 @@ mod tests {
     }
 
     fn begin(whole: bool) -> Item {
-        Item::Begin(Begin {
-            whole,
-            lineage: "l".to_owned(),
-            project: id(0, 1),
-            level: 4,
-            is_git: false,
-            undone: Vec::new(),
-        })
+        Item::Begin(Begin { whole, lineage: "l".to_owned(), project: id(0, 1), level: 4, ..Begin::default() })
     }
 
     fn change(path: &str, deleted: bool) -> Change {

@@ -214,6 +214,15 @@ impl Record {
         Cow::Owned(clean)
     }
 
+    /// The record without the versions from before `cutoff`, and the local edits of those. The base always stays.
+    pub(crate) fn since(&self, cutoff: Revision) -> Cow<'_, Self> {
+        if self.shown.len() < 2 || self.shown[0].text.revision >= cutoff {
+            return Cow::Borrowed(self);
+        }
+        let first = self.shown.iter().position(|shown| shown.by == By::Us && shown.text.revision >= cutoff);
+        Cow::Owned(Self { shown: self.shown[first.unwrap_or(self.shown.len() - 1)..].to_vec(), ..self.clone() })
+    }
+
     fn trim(&mut self) {
         let mut bytes: usize = self.shown.iter().map(|shown| shown.text.bytes()).sum();
         while self.shown.len() > SHOWN_MAX || (self.shown.len() > 1 && bytes > SHOWN_BYTES_MAX) {

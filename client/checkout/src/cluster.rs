@@ -105,6 +105,14 @@ pub trait Cluster: Send + Sync + 'static {
         Ok(false)
     }
 
+    /// The patterns that a project was created with, if they have changed since.
+    ///
+    /// # Errors
+    /// When the local state can't be read.
+    fn original_files(&self, _project: RecordId) -> Result<Option<Vec<String>>, ClusterError> {
+        Ok(None)
+    }
+
     /// Runs an operation of the git workflow.
     ///
     /// # Errors
@@ -125,6 +133,11 @@ pub trait Cluster: Send + Sync + 'static {
     /// Texts that were forgotten by that revision, and that nothing on this machine may keep. The default knows none.
     fn forgetting(&self) -> (Revision, Texts) {
         (Revision::default(), Texts::default())
+    }
+
+    /// Whether [`Cluster::forgetting`] has the texts. Agents get only the revision, as a text may be from any project.
+    fn knows_forgotten_texts(&self) -> bool {
+        true
     }
 
     /// The newest revision applied here; moves when anything is applied.

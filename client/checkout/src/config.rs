@@ -30,6 +30,8 @@ pub struct Config {
     pub root: PathBuf,
     /// The project it is bound to.
     pub project: String,
+    /// What the machine's owner agreed to.
+    pub terms: crate::Terms,
     /// The cluster's history, as text: what was agreed on with another one is not used.
     pub lineage: String,
     /// Where to remember what was agreed on. One folder per checkout.

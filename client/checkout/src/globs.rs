@@ -15,6 +15,8 @@ const SKIPPED_FOLDERS: [&str; 5] = [".git", ".hg", ".svn", ".jj", "node_modules"
 pub struct Globs {
     patterns: Vec<Vec<Part>>,
     refused: Vec<(String, String)>,
+    /// Files that are not Markdown must match these too.
+    allowed: Option<Box<Self>>,
     pub(crate) only: Option<std::sync::Arc<crate::repo::LiveFiles>>,
 }
 
@@ -59,11 +61,27 @@ impl Globs {
     /// Whether a file is synced.
     #[must_use]
     pub fn is_file(&self, path: &FilePath) -> bool {
+        self.matches(path)
+            && self.is_allowed(path)
+            && self.only.as_ref().is_none_or(|only| only.contains(path.as_str()))
+    }
+
+    /// Leaves out the files that are neither Markdown nor in `allowed`.
+    #[must_use]
+    pub fn with_consent(self, allowed: &[String]) -> Self {
+        Self { allowed: Some(Box::new(Self::ignoring_case(allowed))), ..self }
+    }
+
+    pub(crate) fn is_allowed(&self, path: &FilePath) -> bool {
+        is_markdown(path.as_str()) || self.allowed.as_ref().is_none_or(|allowed| allowed.matches(path))
+    }
+
+    /// Whether a file belongs to the project, whatever this checkout does with it.
+    pub(crate) fn matches(&self, path: &FilePath) -> bool {
         let parts: Vec<&str> = path.as_str().split('/').collect();
         let folders = &parts[..parts.len() - 1];
         !folders.iter().any(|part| SKIPPED_FOLDERS.contains(part))
             && self.patterns.iter().any(|glob| is_match(glob, &parts))
-            && self.only.as_ref().is_none_or(|only| only.contains(path.as_str()))
             && !path.as_str().starts_with(crate::repo::COPIES)
     }
 
@@ -78,6 +96,26 @@ impl Globs {
             && self.patterns.iter().any(|glob| is_prefix(glob, &parts))
             && !folder.ends_with(crate::repo::COPIES)
     }
+}
+
+/// The patterns that can match a file that is not Markdown.
+#[must_use]
+pub fn needing_consent(globs: &[String]) -> Vec<String> {
+    globs.iter().filter(|glob| !is_markdown(glob) && compile(glob, false).is_ok()).cloned().collect()
+}
+
+/// The status note about patterns that the machine's owner hasn't agreed to.
+pub(crate) fn consent_note(globs: &[String], allowed: &[String]) -> Option<String> {
+    let mut open = needing_consent(globs);
+    open.retain(|glob| !allowed.contains(glob));
+    (!open.is_empty()).then(|| {
+        format!("only Markdown files are synced for {}, until you run `zyflow checkout allow`", open.join(", "))
+    })
+}
+
+fn is_markdown(name: &str) -> bool {
+    name.rsplit_once('.')
+        .is_some_and(|(_, ending)| ["md", "markdown"].iter().any(|known| ending.eq_ignore_ascii_case(known)))
 }
 
 fn compile(glob: &str, ignores_case: bool) -> Result<Vec<Part>, String> {

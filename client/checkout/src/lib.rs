@@ -47,6 +47,7 @@ pub mod repo;
 pub mod scan;
 mod status;
 mod sync;
+mod terms;
 #[cfg(any(test, feature = "simulation"))]
 #[cfg_attr(not(test), expect(dead_code, reason = "a simulation needs less of it than the tests here"))]
 #[expect(
@@ -68,4 +69,5 @@ pub use plan::Take;
 pub use status::{CheckoutStatus, FileState, FileStatus, Offline};
 #[cfg(feature = "simulation")]
 pub use sync::model::team;
+pub use terms::{PROJECT_DELETED, Terms};
 pub use text::{KnownText, block_op, new_block, new_conflict, spec_block, strategies};

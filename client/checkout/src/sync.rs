@@ -36,6 +36,7 @@ pub(crate) mod model;
 mod moves;
 mod other_folder;
 mod put;
+mod refusals;
 mod rest;
 mod rounds;
 mod runtime;
@@ -144,6 +145,7 @@ pub(crate) struct Rules<C, H: Host> {
     folder: Folder,
     damaged: BTreeMap<String, StoreError>,
     flights: Flights,
+    refusals: refusals::Refusals,
     confirmed: Confirmed,
     taken: Taken,
     news: News,
@@ -163,10 +165,11 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         let in_memory = |source| Error::Store { root: root.clone(), source };
         let head = git.as_mut().map(|git| git.head().clone()).unwrap_or_default();
         let branch = if let Branch::On(branch) = head.branch { Some(branch) } else { None };
-        let known = memory.binding(&config.project).map_err(in_memory)?;
+        let stored_name = config.terms.first_name.as_ref().unwrap_or(&config.project);
+        let known = memory.binding(stored_name).map_err(in_memory)?;
         let binding = known.unwrap_or_else(|| Binding {
             lineage: config.lineage.clone(),
-            project: config.project.clone(),
+            project: stored_name.clone(),
             branch,
             head: head.commit,
             is_bound: false,
@@ -193,6 +196,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             project: Project::default(),
             sides: Sides::default(),
             flights: Flights::default(),
+            refusals: refusals::Refusals::default(),
             confirmed: Confirmed::default(),
             taken: Taken::default(),
             done_wishes: Wishes { rescans: 0, ..wishes },
@@ -386,6 +390,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     fn wished(&mut self, wishes: Wishes, now: Instant) {
         self.wishes = wishes;
         if wishes.rescans != self.done_wishes.rescans || wishes.is_paused != self.done_wishes.is_paused {
+            self.retry_refused(now);
             self.walks.read_all(now);
             self.news.is_list_due = true;
         }
@@ -413,11 +418,12 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         if self.dirt.is_due() && self.git.is_some() && self.project.id.is_some() {
             return now;
         }
-        let files = self.files.next_due();
-        let kept = self.kept.values().filter_map(KeptFile::due);
-        let confirmed = self.confirmed.due().filter(|_| self.project.id.is_some());
+        let has_project = self.project.id.is_some();
+        let files = self.files.next_due().filter(|_| has_project);
+        let kept = self.kept.values().filter_map(KeptFile::due).filter(|_| has_project);
+        let confirmed = self.confirmed.due().filter(|_| has_project);
         let list = self.news.list_rest.until().filter(|_| self.news.is_list_due && self.project.id.is_some());
-        let forgotten = self.forgotten.next.filter(|_| self.project.id.is_some());
+        let forgotten = self.forgotten.next.filter(|_| has_project);
         let due = files.into_iter().chain(kept).chain(confirmed).chain(list).chain(forgotten);
         due.fold((now + NOTHING_DUE).min(self.walks.due(now)), Instant::min)
     }
@@ -433,10 +439,11 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         self.files.settle();
         let kept = self.kept_by_path();
         let mut notes = self.notes.clone();
-        if self.project.id.is_none() {
+        if self.project.id.is_none() && !self.project.is_deleted {
             notes.push(format!("project `{}` doesn't exist in the cluster", self.config.project));
         }
         notes.extend(self.refused_deletions());
+        notes.extend(self.project.consent_note.clone());
         notes.extend(self.project.nameless.iter().cloned());
         let waiting = self.kept_for_a_person();
         let is_shown = |path: &FilePath, file: &File| file.is_shown() || waiting.contains(path);
@@ -455,7 +462,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             root: self.config.root.clone(),
             project: self.config.project.clone(),
             is_ready: self.is_ready,
-            paused: self.gate.reason().map(str::to_owned),
+            paused: self.gate.reason().or(self.project.is_deleted.then_some(crate::PROJECT_DELETED)).map(str::to_owned),
             is_hung: false,
             stopped: self.gate.reason().filter(|_| self.gate.is_lost).map(str::to_owned),
             notes,

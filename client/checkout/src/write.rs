@@ -48,7 +48,9 @@ pub enum WriteError {
     #[error("the file is read-only: chmod u+w lets it be synced")]
     ReadOnly,
     /// The new file couldn't be given the owner of the old one.
-    #[error("cannot preserve the file's owner (user {uid}, group {gid}): change the owner, or sync as that user")]
+    #[error(
+        "cannot preserve the file's owner (user {uid}, group {gid}): make it writable for a shared group, or run `zyflow agent start` as that user"
+    )]
     Owner {
         /// The old file's user.
         uid: u32,

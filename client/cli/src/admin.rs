@@ -29,7 +29,7 @@ pub(super) async fn status(context: &Context) -> Result<Report, Failure> {
     let client = context.client()?;
     let statuses = client.node_statuses(context.within()).await;
     let items = nodes(client.endpoints(), &statuses);
-    let failure = availability(&statuses);
+    let failure = availability(&statuses).or_else(|| write_obstacle(&statuses));
     for status in statuses.iter().flatten() {
         for v1::Breaker { service, state } in status.breakers.iter().filter(|breaker| breaker.state != "closed") {
             context.remark(&format!(
@@ -65,6 +65,27 @@ pub(super) async fn reset_breakers(context: &Context) -> Result<Report, Failure>
         context.remark("no node uses an outside service, so there is no breaker");
     }
     Ok(Report { output: Output::List { columns: &["endpoint", "service", "was"], items, revision: None }, failure })
+}
+
+/// Why no node can commit a write, although there is a leader.
+fn write_obstacle(statuses: &Statuses) -> Option<Failure> {
+    let obstacles: Option<Vec<_>> = statuses.iter().flatten().map(|status| status.write_obstacle.clone()).collect();
+    Some(Failure::new(Code::NoQuorum, obstacles?.into_iter().next()?))
+}
+
+/// Risks that an administrator may have chosen, so they don't fail `doctor`.
+fn warning(what: &str, text: &str) -> Value {
+    json!({ "ok": true, "warning": true, "what": what, "finding": format!("warning: {text}") })
+}
+
+fn lone_signer(answering: &[&v1::NodeStatusResponse]) -> Option<Value> {
+    let signers: Vec<_> = answering.iter().filter(|status| status.signs != Some(false)).collect();
+    let ([only], 2..) = (&signers[..], answering.len()) else { return None };
+    let text = format!(
+        "of the nodes that answer, only node {} can issue and renew certificates: give another one ca.key and a section [join]",
+        only.node_id
+    );
+    Some(warning("invitations", &text))
 }
 
 fn breakers(all: &[v1::Breaker]) -> Value {
@@ -110,6 +131,8 @@ fn node(endpoint: &str, status: &Result<v1::NodeStatusResponse, ClientError>, le
             "certificate_days_left": status.certificate.map(|certificate| left(certificate) / DAY_MS),
             "breakers": breakers(&status.breakers),
             "error": status.fatal,
+            "write_obstacle": status.write_obstacle,
+            "vault_problem": status.vault_problem,
         }),
         Err(error) => json!({ "node": null, "endpoint": endpoint, "role": "unreachable", "error": error.to_string() }),
     }
@@ -142,11 +165,13 @@ pub(super) async fn doctor(context: &Context) -> Result<Report, Failure> {
         _ => Err("the nodes belong to different clusters or histories: correct `endpoints` in the profile".to_owned()),
     };
     items.push(finding("one history", one_history));
-    let writes =
-        availability(&statuses).map_or_else(|| Ok("there is a leader".to_owned()), |failure| Err(failure.message));
+    let writes = availability(&statuses)
+        .or_else(|| write_obstacle(&statuses))
+        .map_or_else(|| Ok("there is a leader".to_owned()), |failure| Err(failure.message));
     items.push(finding("writes", writes));
-    items.push(finding("rights", clients_may(context, &client).await));
+    items.push(clients_may(context, &client).await);
     items.push(finding("checkouts", checkouts(context, &client).await?));
+    items.extend(lone_signer(&answering));
     let bad = items.iter().filter(|item| item["ok"] == false).count();
     let failure =
         (bad > 0).then(|| Failure::new(Code::Precondition, format!("{bad} of the checks above found a problem")));
@@ -204,28 +229,33 @@ pub(super) fn everybodys_role(clients: &v1::ListRightsResponse) -> Option<v1::Ro
 }
 
 /// What everybody with a certificate may do, since that is seldom what a team wants for long.
-async fn clients_may(context: &Context, client: &Client) -> Result<String, String> {
+async fn clients_may(context: &Context, client: &Client) -> Value {
     let ask = |mut auth: AuthClient<_>| async move {
         auth.list_rights(v1::ListRightsRequest { name: Some(CLIENTS.to_owned()), after: String::new() }).await
     };
     let listed = match client.auth(context.within(), ask).await {
         Ok(listed) => listed,
-        Err(error) => return Ok(format!("the rights can't be read: {error}")),
+        Err(error) => return finding("rights", Ok(format!("the rights can't be read: {error}"))),
     };
     if listed.unconfirmed {
-        return Err(
+        return finding("rights", Err(
             "the cluster was restored from a backup, and serves only administrators: check the rights with `zyflow auth list`, then confirm them \
              with `zyflow auth confirm`"
                 .to_owned(),
-        );
+        ));
     }
-    Ok(match everybodys_role(&listed) {
-        None => "a certificate alone grants no permissions".to_owned(),
-        Some(v1::Role::Reader) => "everybody with a certificate may read everything".to_owned(),
-        Some(_) => "everybody with a certificate may change every project. To end that, give people roles of their own, then run `zyflow auth \
-                    revoke clients`"
-            .to_owned(),
-    })
+    let advice =
+        "unless they were invited with a role. Give users their own roles, then run `zyflow auth revoke clients`";
+    match everybodys_role(&listed) {
+        _ if listed.partial && !listed.principals.iter().any(|each| each.name == CLIENTS) => {
+            finding("rights", Ok("you have only the roles that `zyflow auth who` shows".to_owned()))
+        }
+        None => finding("rights", Ok("a certificate alone grants no permissions".to_owned())),
+        Some(v1::Role::Reader) => {
+            warning("rights", &format!("everybody with a certificate may read everything, {advice}"))
+        }
+        Some(_) => warning("rights", &format!("everybody with a certificate may change every project, {advice}")),
+    }
 }
 
 fn finding(what: &str, found: Result<String, String>) -> Value {
@@ -276,6 +306,9 @@ fn examine(status: &Result<v1::NodeStatusResponse, ClientError>) -> Result<Strin
             status.node_id,
             days_or_hours(left(certificate))
         ));
+    }
+    if let Some(problem) = &status.vault_problem {
+        return Err(format!("node {} could not restart: {problem}", status.node_id));
     }
     let lag = status.applied.saturating_sub(status.flushed);
     if lag > LAG_REVISIONS_MAX {

@@ -212,6 +212,17 @@ async fn uninstall(context: &Context) -> Result<Report, Failure> {
     Ok(Output::One { item: json!({ "agent": "removed", "files": "as they are" }), revision: None }.into())
 }
 
+/// Replaces the profile, and restarts the agent with its old state. After a failure, it can be repeated.
+pub(super) async fn reattach(context: &Context, new: &zyflow_sdk::Profile) -> Result<(), Failure> {
+    let before = places(context)?;
+    let after = Places::of(&before.profile, &new.cluster);
+    service::uninstall(&context.profile()?.cluster).map_err(|reason| unstopped(&reason))?;
+    agent::end(&before).await?;
+    agent::move_state(&before, &after)?;
+    zyflow_admin::invited::replace(&before.profile, new).map_err(|error| crate::join::failure(&error))?;
+    if after.bindings().is_empty() { Ok(()) } else { ensure(context).await }
+}
+
 fn unstopped(reason: &str) -> Failure {
     Failure::new(Code::Precondition, format!("cannot stop the sync agent's service: {reason}"))
 }

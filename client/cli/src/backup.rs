@@ -3,6 +3,8 @@
 //! What needs the data key is done by `zyflowd`, on this machine, which this finds and runs; objects in a store are fetched into a folder
 //! for it first.
 
+mod progress;
+
 use std::ffi::OsString;
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
@@ -15,6 +17,7 @@ use zyflow_crypto::backup::{ChainKeys, Checked, Header, object_name};
 use zyflow_sdk::backup::place::Place;
 use zyflow_sdk::backup::{BackupError, Covered, Made, verify as verify_outside};
 use zyflow_sdk::moment::Moment;
+use zyflow_sdk::read::{Consistency, Read};
 use zyflow_sdk::{Code, Failure};
 use zyflow_stdx::time::rfc3339;
 
@@ -44,6 +47,9 @@ pub(super) enum BackupCommand {
         /// File with the data key.
         #[arg(long, value_name = "FILE")]
         key: Option<PathBuf>,
+        /// Record the progress in this file, and read only new objects; once a week, all are read.
+        #[arg(long, value_name = "FILE", conflicts_with = "key")]
+        state: Option<PathBuf>,
     },
     /// Create the data folder for the first node of a new cluster from a backup.
     Restore {
@@ -72,7 +78,10 @@ pub(super) async fn run(context: &Context, command: BackupCommand) -> Result<Rep
     match command {
         BackupCommand::Create { dest, full } => create(context, &Place::parse(&dest)?, full).await,
         BackupCommand::List { dest } => list(context, &Place::parse(&dest)?).await,
-        BackupCommand::Verify { dest, key: None } => {
+        BackupCommand::Verify { dest, state: Some(file), .. } => {
+            progress::verify(context, &Place::parse(&dest)?, &file).await
+        }
+        BackupCommand::Verify { dest, key: None, .. } => {
             let (place, mut numbers, mut last) = (Place::parse(&dest)?, Vec::new(), 0);
             let found = |found: &Checked| {
                 numbers.push(found.header.number);
@@ -82,7 +91,7 @@ pub(super) async fn run(context: &Context, command: BackupCommand) -> Result<Rep
             context.remark(&format!("{}, undamaged, up to revision {last}", count_of(&numbers, "object")));
             describe(context, &place, &numbers).await
         }
-        BackupCommand::Verify { dest, key: Some(key) } => {
+        BackupCommand::Verify { dest, key: Some(key), .. } => {
             let (folder, _fetched) = folder(&Place::parse(&dest)?).await?;
             zyflowd("verify", vec![folder.into(), "--key".into(), key.into()]).await
         }
@@ -129,6 +138,10 @@ fn shown(header: &Header, bytes: u64) -> Value {
 
 async fn create(context: &Context, place: &Place, full: bool) -> Result<Report, Failure> {
     let client = context.client()?;
+    if context.node()?.is_none() {
+        // Finds a node that answers. If none does, the backup reports why.
+        drop(client.revision(Read { consistency: Consistency::Local, ..context.read_now() }).await);
+    }
     let is_watched = std::io::stderr().is_terminal();
     let mut items = Vec::new();
     let made = |Made { checked, node }: Made| {
@@ -146,6 +159,9 @@ async fn create(context: &Context, place: &Place, full: bool) -> Result<Report, 
         }
     };
     let Covered { is_current, revision } = client.back_up(place, full, context.within(), made).await?;
+    if is_current {
+        client.confirm_backup(context.within()).await;
+    }
     if items.is_empty() {
         context.remark(&format!("nothing new since revision {revision}"));
     }

@@ -3,6 +3,7 @@
 //! `list` and `status` ask the agent of this machine and every endpoint of the profile, `add` the agent, else the node that runs here, and the
 //! others whoever has the folder. `--node` names one node.
 
+pub(crate) mod consent;
 pub(crate) mod health;
 mod mode;
 
@@ -23,6 +24,7 @@ use zyflow_sdk::{Client, ClientError, Code, Failure};
 use zyflow_stdx::time::rfc3339;
 use zyflow_supervisor::ask_disk;
 
+use self::consent::Consent;
 use super::context::Context;
 use super::report::{Output, Report};
 use super::{agent, checkout_preview};
@@ -88,6 +90,8 @@ impl fmt::Display for Keeper {
 pub(super) enum CheckoutCommand {
     /// Keep the task files of a folder in sync with a project. Outside the node's `checkouts.roots` this needs an administrator's certificate.
     Add(AddArgs),
+    /// Agree to sync the files that match the project's current patterns and are not Markdown.
+    Allow(PathArgs),
     /// Adopt live sync in steps, or step back: observe, mirror, both. Checks that the step is safe, and creates a
     /// rollback point first.
     Mode(mode::ModeArgs),
@@ -128,6 +132,8 @@ pub(super) struct AddArgs {
     /// Only show what would happen to each file; reads the folder on this machine.
     #[arg(long)]
     dry_run: bool,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 #[derive(Debug, Args)]
@@ -193,6 +199,7 @@ pub(super) async fn run(context: &Context, command: CheckoutCommand) -> Result<R
     match command {
         CheckoutCommand::Add(args) => add(context, &client, args).await,
         CheckoutCommand::Mode(args) => Box::pin(mode::run(context, &client, args)).await,
+        CheckoutCommand::Allow(args) => consent::allow(context, &client, &bound_folder(args.path).await).await,
         CheckoutCommand::List => list(context, &client).await,
         CheckoutCommand::Status { path } => status(context, &client, path).await,
         CheckoutCommand::Pause(args) => {
@@ -249,8 +256,13 @@ fn looked(node: &Keeper, path: &str, what: &str, pending: Option<String>) -> Rep
 }
 
 /// Has the agent of this machine keep a folder, as it is usual.
-pub(super) async fn add_here(context: &Context, path: PathBuf, project: String) -> Result<Report, Failure> {
-    let args = AddArgs { path, project, take: None, write: None, dialect: None, dry_run: false };
+pub(super) async fn add_here(
+    context: &Context,
+    path: PathBuf,
+    project: String,
+    consent: Consent,
+) -> Result<Report, Failure> {
+    let args = AddArgs { path, project, take: None, write: None, dialect: None, dry_run: false, consent };
     add(context, &context.client()?, args).await
 }
 
@@ -271,6 +283,7 @@ async fn add(context: &Context, client: &Client, args: AddArgs) -> Result<Report
     }
     let mut request = v1::CheckoutAddRequest {
         path: path.clone(),
+        allowed: args.consent.ask(context, &args.project, &path).await?,
         project: args.project,
         take: take.map(Into::into),
         policy: policy.map(Into::into),

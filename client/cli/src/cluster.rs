@@ -121,28 +121,7 @@ pub(super) async fn run(context: &Context, command: ClusterCommand) -> Result<Re
         ClusterCommand::Token(args) => join::token(context, &args).await,
         ClusterCommand::Join(args) => join::join(context, args).await,
         ClusterCommand::Add { id, address, api } => add(context, member_of(id, address, api)).await,
-        ClusterCommand::Promote { id: node_id } => {
-            let call = |mut admin: Admin, timeout_ms| async move {
-                admin.promote_member(v1::PromoteMemberRequest { node_id, timeout_ms }).await
-            };
-            let revision = at_leader(context, call).await?.revision;
-            let status =
-                |mut admin: Admin, _timeout_ms| async move { admin.cluster_status(v1::ClusterStatusRequest {}).await };
-            let members = at_leader(context, status).await?.members;
-            let voters =
-                members.iter().filter(|status| status.member.as_ref().is_some_and(|member| member.voter)).count();
-            let mut item = json!({ "node": node_id, "now": "voter", "voters": voters });
-            if voters % 2 == 0 {
-                item["note"] = if voters == 2 {
-                    "a cluster of 2 voters doesn't survive the loss of one: add a third".into()
-                } else {
-                    let spare = voters / 2 - 1;
-                    format!("a cluster of {voters} voters survives the loss of no more than {spare}: add another voter")
-                        .into()
-                };
-            }
-            Ok(Output::One { item, revision: Some(Revision(revision)) }.into())
-        }
+        ClusterCommand::Promote { id } => promote(context, id).await,
         ClusterCommand::Demote { id: node_id } => {
             let call = |mut admin: Admin, timeout_ms| async move {
                 admin.demote_member(v1::DemoteMemberRequest { node_id, timeout_ms }).await
@@ -189,6 +168,26 @@ pub(super) async fn add(context: &Context, member: v1::Member) -> Result<Report,
         async move { admin.add_learner(request).await }
     };
     changed(id, "learner", at_leader(context, call).await?.revision)
+}
+
+pub(super) async fn promote(context: &Context, node_id: u64) -> Result<Report, Failure> {
+    let call = |mut admin: Admin, timeout_ms| async move {
+        admin.promote_member(v1::PromoteMemberRequest { node_id, timeout_ms }).await
+    };
+    let revision = at_leader(context, call).await?.revision;
+    let status = |mut admin: Admin, _timeout_ms| async move { admin.cluster_status(v1::ClusterStatusRequest {}).await };
+    let members = at_leader(context, status).await?.members;
+    let voters = members.iter().filter(|status| status.member.as_ref().is_some_and(|member| member.voter)).count();
+    let mut item = json!({ "node": node_id, "now": "voter", "voters": voters });
+    if voters % 2 == 0 {
+        item["note"] = if voters == 2 {
+            "a cluster of 2 voters doesn't survive the loss of one: add a third".into()
+        } else {
+            let spare = voters / 2 - 1;
+            format!("a cluster of {voters} voters survives the loss of no more than {spare}: add another voter").into()
+        };
+    }
+    Ok(Output::One { item, revision: Some(Revision(revision)) }.into())
 }
 
 async fn init(context: &Context, members: Vec<v1::Member>) -> Result<Report, Failure> {

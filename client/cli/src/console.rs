@@ -62,6 +62,7 @@ pub(super) async fn login(context: &Context, args: LoginArgs) -> Result<Report, 
         match status {
             StatusCode::OK => Ok(body),
             StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN => Err(Failure::new(Code::Denied, cell(&body["error"]))),
+            _ if status.is_server_error() => Err(Failure::new(Code::Connect, cell(&body["error"]))),
             _ => Err(Failure::new(Code::Precondition, cell(&body["error"]))),
         }
     };
@@ -71,9 +72,17 @@ pub(super) async fn login(context: &Context, args: LoginArgs) -> Result<Report, 
         .map_err(|error| Failure::new(Code::File, format!("the code can't be shown: {error}")))?;
     let mut pause = begun["interval"].as_u64().map_or(POLL_PAUSE, |seconds| Duration::from_secs(seconds.clamp(1, 60)));
     let end = Instant::now() + LOGIN_WITHIN;
+    let mut outage = None;
     while Instant::now() < end {
         sleep(pause).await;
-        let value = post("/login/device/token", json!({ "device_code": begun["device_code"] })).await?;
+        let value = match post("/login/device/token", json!({ "device_code": begun["device_code"] })).await {
+            Err(failure) if failure.code == Code::Connect => {
+                outage = Some(failure);
+                continue;
+            }
+            result => result?,
+        };
+        outage = None;
         if let Some(token) = value["token"].as_str() {
             context.remark(
                 "You are signed in for twelve hours. Send this token in the header `authorization: Bearer TOKEN`:",
@@ -84,5 +93,6 @@ pub(super) async fn login(context: &Context, args: LoginArgs) -> Result<Report, 
             pause += POLL_PAUSE;
         }
     }
-    Err(Failure::new(Code::Timeout, "the code was not entered in time: run the command again"))
+    Err(outage
+        .unwrap_or_else(|| Failure::new(Code::Timeout, "the code was not entered in time: run the command again")))
 }

@@ -2,6 +2,7 @@
 
 use std::io::{IsTerminal, Write};
 use std::path::PathBuf;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use serde_json::Value;
@@ -24,6 +25,8 @@ pub struct Context {
     pub(super) global: Global,
     /// The revision that `--at` means; see [`Context::pin`].
     pub(super) at: Option<Revision>,
+    /// The first client of the command, whose connection the upkeep of the profile reuses.
+    used: OnceLock<Client>,
 }
 
 impl Context {
@@ -34,7 +37,7 @@ impl Context {
             Some(Moment::Revision(revision)) => Some(*revision),
             Some(Moment::Time(_) | Moment::Point(_)) | None => None,
         };
-        Self { global, at }
+        Self { global, at, used: OnceLock::new() }
     }
 
     /// Asks the cluster which revision `--at` means, where it is a time or a rollback point: all reads of a command see that one.
@@ -87,6 +90,7 @@ impl Context {
     pub(super) fn client(&self) -> Result<Client, Failure> {
         let client = Client::new(&self.profile()?)?;
         client.prefer(self.node()?.unwrap_or(0))?;
+        self.used.get_or_init(|| client.clone());
         Ok(client)
     }
 
@@ -134,11 +138,17 @@ impl Context {
     pub(super) async fn renew_certificate(&self) {
         let Ok(profile) = self.profile() else { return };
         if zyflow_sdk::renewal::is_due(&profile)
-            && let Ok(client) = self.client()
+            && let Ok(client) = self.used.get().cloned().map_or_else(|| self.client(), Ok)
         {
             // A courtesy: the command has done its work.
             let renewing = zyflow_sdk::renewal::renew(&client, &profile, RENEWAL_DEADLINE);
             let _ = tokio::time::timeout(RENEWAL_DEADLINE, renewing).await;
+        }
+    }
+
+    pub(super) async fn learn_endpoints(&self) {
+        if let (Some(client), Ok(path)) = (self.used.get(), self.profile_path()) {
+            zyflow_sdk::endpoints::refresh(client, &path, RENEWAL_DEADLINE).await;
         }
     }
 
@@ -178,7 +188,7 @@ impl Context {
 }
 
 /// Asks a yes-or-no question at the terminal, and fails unless the answer is yes.
-fn ask(question: &str) -> Result<(), Failure> {
+pub(crate) fn ask(question: &str) -> Result<(), Failure> {
     let refused = |reason: &str| Err(Failure::new(Code::Usage, format!("{question} {reason}")));
     if !(std::io::stdin().is_terminal() && std::io::stderr().is_terminal()) {
         return refused("Nothing was done, because there is no terminal to prompt on: confirm it with --yes");

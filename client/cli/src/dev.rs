@@ -62,6 +62,7 @@ pub(super) async fn run(_context: &Context, args: DevArgs) -> Result<Report, Fai
 }
 
 pub(super) async fn start(config: DevConfig, checkouts: Option<u64>) -> Result<DevCluster, DevError> {
+    config.enable_invitations()?;
     let mut cluster = DevCluster::start(config).await?;
     if let Some(checkouts) = checkouts {
         cluster.ensure_checkouts(checkouts).await?;

@@ -2,6 +2,7 @@
 //!
 //! The text never stands in the arguments, where the shell's history and every process of the machine could read it.
 
+use std::collections::BTreeMap;
 use std::io::{IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -65,11 +66,27 @@ pub(super) async fn run(context: &Context, args: ForgetArgs) -> Result<Report, F
     let revision = done.revision.unwrap_or_default();
     let left = wait(context, revision).await?;
     item["forgotten_at"] = revision.into();
+    item["agents"] = agents(context, revision).await?.into();
     item["backups"] = backups.into();
-    item["then"] = "change the secret itself: git, editors and earlier readers may still have it. Start new \
+    item["then"] =
+        "change the secret itself: git, editors, offline agents and earlier readers may still have it. Start new \
                     backups with `zyflow backup create DEST` and delete the older ones"
-        .into();
+            .into();
     Ok(Report { output: Output::One { item, revision: None }, failure: not_gone(&left) })
+}
+
+/// The agents' checkouts that have not confirmed it yet. Nodes know the agents that have called since they started.
+async fn agents(context: &Context, revision: u64) -> Result<Vec<String>, Failure> {
+    let mut all = context.client()?.workstations(context.within()).await.unwrap_or_default();
+    all.sort_by_key(|each| each.contact_ms);
+    let mut newest = BTreeMap::new();
+    for v1::Workstation { person, machine, checkouts, .. } in all {
+        newest.extend(
+            checkouts.into_iter().map(|each| (format!("{} on {machine} ({person})", each.path), each.forgotten)),
+        );
+    }
+    let behind = newest.into_iter().filter(|(_, forgotten)| *forgotten < revision);
+    Ok(behind.map(|(place, _)| format!("a copy may remain in {place} until it has synced")).collect())
 }
 
 /// That nobody has such a text, as far as the nodes could be asked.

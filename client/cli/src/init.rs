@@ -30,6 +30,8 @@ pub(crate) struct InitArgs {
     /// The workflow of a new project [default: git in a repository, or else live].
     #[arg(long, value_enum)]
     workflow: Option<Workflow>,
+    #[command(flatten)]
+    consent: checkout::consent::Consent,
 }
 
 pub(crate) async fn run(context: &Context, args: InitArgs) -> Result<Report> {
@@ -77,7 +79,7 @@ pub(crate) async fn run(context: &Context, args: InitArgs) -> Result<Report> {
     agent::ensure(context).await?;
     let failure = match bound_project(context, &caller, &folder).await? {
         Some(_) => None,
-        None => checkout::add_here(context, folder.clone(), name.clone()).await?.failure,
+        None => checkout::add_here(context, folder.clone(), name.clone(), args.consent).await?.failure,
     };
     let synced = matching(&folder, &Globs::new(&globs))?;
     for file in files.iter().filter(|file| !synced.contains(file)) {

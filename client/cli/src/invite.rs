@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use serde_json::json;
 use tokio::time::Instant;
-use zyflow_admin::invited::accept;
+use zyflow_admin::invited::{accept, accept_again};
 use zyflow_api::v1;
 use zyflow_api::v1::auth_client::AuthClient;
 use zyflow_crypto::join::{Invitation, JoinToken, TokenError};
@@ -20,6 +20,7 @@ use super::context::Context;
 use super::join::{self, TokenArgs};
 use super::report::{Output, Report};
 use super::{agent, checkout};
+use crate::checkout::consent::Consent;
 
 #[derive(Debug, Args)]
 pub(super) struct InviteArgs {
@@ -32,7 +33,7 @@ pub(super) struct InviteArgs {
     /// Approve the person or node with this name, as --waiting shows it.
     #[arg(long, value_name = "WHO", conflicts_with_all = ["name", "as_node", "role"])]
     approve: Option<String>,
-    /// Also give them this role, in --project or in all projects.
+    /// Give them exactly this role, in --project or in all projects.
     #[arg(long, value_enum, conflicts_with = "as_node")]
     role: Option<RoleArg>,
     /// Give the role only in this project.
@@ -65,6 +66,14 @@ pub(super) struct JoinArgs {
     /// How long to wait for an administrator's approval, if the cluster requires one.
     #[arg(long, value_name = "TIME", default_value = "10m", value_parser = zyflow_commands::options::duration)]
     wait: Duration,
+    /// Replace this machine's certificate and keep its checkouts and merge bases: after a restore, or a revocation.
+    #[arg(long, conflicts_with = "path")]
+    reattach: bool,
+    /// Use the link at this node's join port, if the node that issued it is down.
+    #[arg(long, value_name = "HOST:PORT")]
+    via: Option<String>,
+    #[command(flatten)]
+    consent: Consent,
 }
 
 pub(super) async fn invite(context: &Context, args: InviteArgs) -> Result<Report, Failure> {
@@ -77,24 +86,26 @@ pub(super) async fn invite(context: &Context, args: InviteArgs) -> Result<Report
         Some(project) => Some(resolve::project(&client, context.read_now(), project).await?.value.id.to_u64()),
         None => None,
     };
-    // The link first: where none can be made, nothing is given either.
+    let role = args.role.map(|role| match role {
+        RoleArg::Reader => v1::Role::Reader,
+        RoleArg::Member => v1::Role::Member,
+        RoleArg::Admin => v1::Role::Admin,
+    });
     let request = v1::CreateJoinTokenRequest {
         role: v1::JoinRole::Unspecified.into(),
         ttl_ms: u64::try_from(args.ttl.as_millis()).ok(),
         person: name.clone(),
+        grant: role.map(Into::into),
+        project,
+        ..Default::default()
     };
     let made = join::ask_for_token(context, &client, &request).await?;
     if !Invitation::is_meant(&made.token) {
         let message = "the node with the CA's key runs an older release, which can only invite nodes: update it first";
         return Err(Failure::new(Code::Precondition, message));
     }
-    let mut may_do_more = false;
-    if let Some(role) = args.role {
-        let role = match role {
-            RoleArg::Reader => v1::Role::Reader,
-            RoleArg::Member => v1::Role::Member,
-            RoleArg::Admin => v1::Role::Admin,
-        };
+    // Below level 5, the invitation can't carry the role.
+    if let Some(role) = role.filter(|_| !made.is_complete) {
         let request = v1::GrantPermissionRequest { name: name.clone(), project, role: role.into() };
         client
             .auth(context.within(), |mut auth| {
@@ -102,19 +113,24 @@ pub(super) async fn invite(context: &Context, args: InviteArgs) -> Result<Report
                 async move { auth.grant_permission(request).await }
             })
             .await?;
-        let is_less = project.is_some() || role == v1::Role::Reader;
-        may_do_more = is_less && may_all_change(context, &client).await;
     }
     let mut item = json!({
         "name": name,
         "expires": rfc3339(made.expires_ms),
         "then": format!("zyflow join {}", made.token),
     });
-    if may_do_more {
-        context.note(
-            &mut item,
-            "everybody with a certificate may still change all projects: `zyflow auth revoke clients` ends that",
-        );
+    let mut notes = Vec::new();
+    if made.adds_device {
+        notes.push(format!("{name} exists already, so this link adds a device with all their permissions"));
+    }
+    let is_limited = project.is_some() || role == Some(v1::Role::Reader);
+    if is_limited && !made.is_restricted && may_all_change(context, &client).await {
+        notes.push(format!(
+            "{name} may still change all projects through the group `clients`: `zyflow auth revoke clients` ends that"
+        ));
+    }
+    if !notes.is_empty() {
+        context.note(&mut item, &notes.join("; "));
     }
     Ok(Output::One { item, revision: None }.into())
 }
@@ -150,11 +166,21 @@ pub(super) async fn accept_link(context: &Context, args: JoinArgs) -> Result<Rep
                        --api HOST:PORT`";
         return Err(Failure::new(Code::Usage, message));
     }
-    let invitation: Invitation =
+    let mut invitation: Invitation =
         text.parse().map_err(|error: TokenError| Failure::new(Code::Usage, error.to_string()))?;
+    if let Some(address) = args.via {
+        invitation.address = address;
+    }
     let path = context.profile_path()?;
     let end = Instant::now() + args.wait;
-    let made = join::let_in(end, || accept(&invitation, &path, context.within())).await?;
+    let made = if args.reattach {
+        context.profile()?;
+        let made = join::let_in(end, || accept_again(&invitation, &path, context.within())).await?;
+        agent::reattach(context, &made).await?;
+        made
+    } else {
+        join::let_in(end, || accept(&invitation, &path, context.within())).await?
+    };
     let mut item = json!({
         "name": invitation.name,
         "cluster": made.cluster,
@@ -164,11 +190,12 @@ pub(super) async fn accept_link(context: &Context, args: JoinArgs) -> Result<Rep
     let mut failure = None;
     if let Some(folder) = args.path {
         let joined = context.elsewhere(path, context.within());
-        match sync(&joined, folder, args.project).await {
+        match sync(&joined, folder, args.project, args.consent).await {
             Ok(report) => {
                 if let Output::One { item: bound, .. } = report.output {
                     item["checkout"] = bound["path"].clone();
                     item["project"] = bound["project"].clone();
+                    item["notes"] = bound["notes"].clone();
                 }
                 failure = report.failure;
             }
@@ -182,13 +209,18 @@ pub(super) async fn accept_link(context: &Context, args: JoinArgs) -> Result<Rep
 }
 
 /// Starts the agent, and has it keep a folder.
-async fn sync(context: &Context, folder: PathBuf, project: Option<String>) -> Result<Report, Failure> {
+async fn sync(
+    context: &Context,
+    folder: PathBuf,
+    project: Option<String>,
+    consent: Consent,
+) -> Result<Report, Failure> {
     let project = match project {
         Some(project) => project,
         None => only_project(context, &folder).await?,
     };
     agent::ensure(context).await?;
-    checkout::add_here(context, folder, project).await
+    checkout::add_here(context, folder, project, consent).await
 }
 
 async fn only_project(context: &Context, folder: &Path) -> Result<String, Failure> {

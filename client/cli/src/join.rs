@@ -32,6 +32,12 @@ pub(super) struct TokenArgs {
     /// What the node may become: a learner, or a voter (which joins as a learner too, until it is promoted).
     #[arg(long, value_enum, default_value_t = JoinRole::Learner)]
     role: JoinRole,
+    /// The node becomes a voter as it joins, and gets the CA's key, so that it can issue and renew certificates.
+    #[arg(long, conflicts_with = "role")]
+    voter: bool,
+    /// With --voter: don't give it the CA's key.
+    #[arg(long, requires = "voter")]
+    no_ca_key: bool,
     /// How long the token is valid, for example 10m; at most a day.
     #[arg(long, value_name = "TIME", default_value = "60m", value_parser = zyflow_commands::options::duration)]
     ttl: Duration,
@@ -74,24 +80,36 @@ pub(super) struct JoinArgs {
     /// Only make the folder ready.
     #[arg(long)]
     prepare: bool,
+    /// Use the token at this node's join port, if the node that issued it is down.
+    #[arg(long, value_name = "HOST:PORT")]
+    via: Option<String>,
 }
 
 impl TokenArgs {
     /// For a learner.
     pub(super) fn of(ttl: Duration) -> Self {
-        Self { role: JoinRole::Learner, ttl }
+        Self { role: JoinRole::Learner, voter: false, no_ca_key: false, ttl }
     }
 }
 
 pub(super) async fn token(context: &Context, args: &TokenArgs) -> Result<Report, Failure> {
     let client = context.client()?;
-    let (role, shown) = match args.role {
+    let (role, shown) = match if args.voter { JoinRole::Voter } else { args.role } {
         JoinRole::Learner => (v1::JoinRole::Learner, "learner"),
         JoinRole::Voter => (v1::JoinRole::Voter, "voter"),
     };
     let ttl_ms = u64::try_from(args.ttl.as_millis()).ok();
-    let request = v1::CreateJoinTokenRequest { role: role.into(), ttl_ms, person: String::new() };
+    let request = v1::CreateJoinTokenRequest {
+        role: role.into(),
+        ttl_ms,
+        promotes: args.voter,
+        signs: args.voter && !args.no_ca_key,
+        ..Default::default()
+    };
     let made = ask_for_token(context, &client, &request).await?;
+    if args.voter && !made.is_complete {
+        return Err(Failure::new(Code::Upgrade, "--voter needs cluster level 5: see `zyflow cluster upgrade`"));
+    }
     let item = json!({
         "node": made.node_id,
         "role": shown,
@@ -107,6 +125,9 @@ pub(super) async fn ask_for_token(
     client: &Client,
     request: &v1::CreateJoinTokenRequest,
 ) -> Result<v1::CreateJoinTokenResponse, Failure> {
+    if request.ttl_ms.is_some_and(|ttl| Duration::from_millis(ttl) > Duration::from_hours(24)) {
+        crate::context::warn("--ttl is shortened to the maximum of one day");
+    }
     ask_signer(context, client, |mut admin: Admin| {
         let request = request.clone();
         async move { admin.create_join_token(request).await }
@@ -123,9 +144,14 @@ pub(super) async fn ask_signer<T, Fut>(
 where
     Fut: Future<Output = Result<tonic::Response<T>, tonic::Status>>,
 {
-    let asked: Vec<usize> = match context.node()? {
-        Some(node) => vec![node],
-        None => (0..client.endpoints().len()).collect(),
+    let asked: Vec<usize> = if let Some(node) = context.node()? {
+        vec![node]
+    } else {
+        // A lost machine would take the whole deadline, so those that answer are asked first.
+        let statuses = client.node_statuses(LOOK_DEADLINE).await;
+        let mut nodes: Vec<_> = (0..statuses.len()).collect();
+        nodes.sort_by_key(|node| statuses[*node].is_err());
+        nodes
     };
     let mut last: Option<ClientError> = None;
     for node in asked {
@@ -150,7 +176,11 @@ fn has_no_key(error: &ClientError) -> bool {
 
 pub(super) async fn join(context: &Context, args: JoinArgs) -> Result<Report, Failure> {
     let text = if args.token == "-" { read_line()? } else { args.token.clone() };
-    let token: JoinToken = text.parse().map_err(|error: TokenError| Failure::new(Code::Usage, error.to_string()))?;
+    let mut token: JoinToken =
+        text.parse().map_err(|error: TokenError| Failure::new(Code::Usage, error.to_string()))?;
+    if let Some(address) = &args.via {
+        token.address.clone_from(address);
+    }
     let host = args.address.clone().unwrap_or_default();
     let reached = |given: &Option<String>, port: usize| given.clone().unwrap_or_else(|| address(&host, PORTS[port]));
     let addresses = Addresses { peer: reached(&args.peer, 0), api: reached(&args.api, 1), http: args.http };
@@ -177,7 +207,17 @@ pub(super) async fn join(context: &Context, args: JoinArgs) -> Result<Report, Fa
     wait_for(&Client::new(&own)?, &start, args.service, end).await?;
     let within = end.saturating_duration_since(Instant::now());
     let member = v1::Member { node_id: node, peer_address: addresses.peer, api_address: addresses.api, voter: false };
-    add(&context.elsewhere(prepared.profile, within), member).await
+    let as_node = context.elsewhere(prepared.profile, within);
+    let learner = add(&as_node, member).await;
+    // After an earlier attempt, the node is a member already.
+    if token.role != zyflow_crypto::Role::Voter || learner.as_ref().is_err_and(|failure| failure.code != Code::Exists) {
+        return learner;
+    }
+    match crate::cluster::promote(&as_node, node).await {
+        // The token leaves the promotion to an administrator.
+        Err(failure) if failure.code == Code::Denied => learner,
+        voter => voter,
+    }
 }
 
 fn unready(what: &str, said: &str) -> Failure {

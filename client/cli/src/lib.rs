@@ -124,6 +124,9 @@ async fn run(cli: Cli) -> Result<Report, Failure> {
         Err(failure) => Err(failure),
     };
     context.renew_certificate().await;
+    if done.is_ok() {
+        context.learn_endpoints().await;
+    }
     match done {
         Ok(report) => Ok(report),
         Err(failure) if failure.code == Code::Certificate => Err(ended.unwrap_or(failure)),
@@ -155,7 +158,7 @@ async fn command(context: &Context, command: Command) -> Result<Report, Failure>
         Command::Mcp(args) => mcp::serve(context, args).await,
         Command::Debug(command) => debug::run(context, command).await,
         Command::Project(command) => {
-            if let ProjectCommand::Create { files, .. } = &command {
+            if let ProjectCommand::Create { files, .. } | ProjectCommand::Set { files, .. } = &command {
                 own_files::check_files(files)?;
             }
             present::run(context, project::run, command).await

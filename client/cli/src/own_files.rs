@@ -102,11 +102,9 @@ async fn follow_each_other(cluster: &DevCluster, globs: &[String], own: &Path, b
         let request = v1::CheckoutAddRequest {
             path: path.clone(),
             project: PROJECT.to_owned(),
-            take: None,
             policy: Some(v1::WritePolicy::Always.into()),
-            convention: None,
-            folder: None,
-            only_policy: false,
+            allowed: globs.to_vec(),
+            ..Default::default()
         };
         let add = |mut admin: AdminClient<_>| async move { admin.checkout_add(request).await };
         client.admin(0, WITHIN, add).await?;

@@ -77,6 +77,7 @@ fn columns(data: &Data) -> &'static [&'static str] {
         Data::Conflicts(_) => &["id", "severity", "class", "field", "change", "spec", "runtime", "state"],
         Data::Resolved(_) => &["id", "change", "field", "value", "point"],
         Data::Points(_) => &["name", "at", "time", "author", "automatic", "note"],
+        Data::Credentials(_) => &["id", "kind", "holder", "issuer", "state", "expires", "note"],
         Data::Principals(_) => &["name", "kind", "rights", "groups", "tokens"],
         _ => &[],
     }
@@ -136,6 +137,9 @@ fn principal(principal: &Principal) -> Value {
     let tokens = principal.tokens.iter().map(|token| {
         format!("{} {} ({}, until {:.10})", token.number, token.note, token.right, token.until.to_string())
     });
+    if principal.restricted {
+        item["groups"] = [&principal.groups[..], &["(not clients)".to_owned()]].concat().into();
+    }
     item["tokens"] = tokens.collect();
     item
 }

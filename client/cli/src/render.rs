@@ -109,13 +109,14 @@ pub(super) fn cell(value: &Value) -> String {
 
 /// What a terminal shows as it is: whatever would steer it is shown as a sign. A file or a program gets every byte.
 pub(super) fn without_escapes(rendered: Vec<u8>) -> Vec<u8> {
-    let steers = |c: char| c.is_control() && !matches!(c, '\n' | '\t' | '\r');
+    let steers = |c: char| c.is_control() && !matches!(c, '\n' | '\t');
     match str::from_utf8(&rendered) {
         Ok(text) if text.contains(steers) => {
             // U+2400 and on are the pictures of the first control characters.
             let picture =
                 |c: char| char::from_u32(0x2400 + u32::from(c)).filter(|_| u32::from(c) < 0x20).unwrap_or('\u{fffd}');
-            text.chars().map(|c| if steers(c) { picture(c) } else { c }).collect::<String>().into_bytes()
+            let line = |line: &str| line.chars().map(|c| if steers(c) { picture(c) } else { c }).collect::<String>();
+            text.split("\r\n").map(line).collect::<Vec<_>>().join("\r\n").into_bytes()
         }
         Ok(_) | Err(_) => rendered,
     }

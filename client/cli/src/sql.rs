@@ -1,7 +1,7 @@
 //! `zyflow sql`: ask the state in SQL; what a script writes is one command.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{IsTerminal, Read as _};
+use std::io::{IsTerminal, Read};
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -88,20 +88,20 @@ fn script(args: &SqlArgs) -> Result<String, Failure> {
         |what: &str, error: &std::io::Error| Failure::new(Code::File, format!("{what} can't be read: {error}"));
     match (&args.query, &args.file) {
         (Some(query), _) => Ok(query.clone()),
-        (None, Some(file)) => {
-            whole(std::fs::read_to_string(file).map_err(|error| failed(&file.display().to_string(), &error))?)
-        }
+        (None, Some(file)) => whole(
+            std::fs::File::open(file).and_then(read).map_err(|error| failed(&file.display().to_string(), &error))?,
+        ),
         (None, None) if std::io::stdin().is_terminal() => Err(Failure::new(
             Code::Usage,
             "there is no query: give it as an argument, in a file with --file, or on standard input",
         )),
-        (None, None) => {
-            let mut text = String::new();
-            let read = std::io::stdin().lock().take(SCRIPT_BYTES_MAX + 1).read_to_string(&mut text);
-            read.map_err(|error| failed("stdin", &error))?;
-            whole(text)
-        }
+        (None, None) => whole(read(std::io::stdin().lock()).map_err(|error| failed("stdin", &error))?),
     }
+}
+
+/// Stops one byte past the limit.
+fn read(source: impl Read) -> std::io::Result<String> {
+    std::io::read_to_string(source.take(SCRIPT_BYTES_MAX + 1))
 }
 
 fn whole(script: String) -> Result<String, Failure> {

@@ -6,6 +6,7 @@ use clap::{Args, Subcommand};
 use serde_json::json;
 use zyflow_machine::id::ClusterTime;
 use zyflow_machine::record::{CLIENTS, RightsChange, Role};
+use zyflow_ops::permission::credential::{self, Target};
 use zyflow_ops::permission::{self, Handover, NewToken};
 use zyflow_ops::{Caller, Code, Commit, Failure, Result, Time};
 use zyflow_stdx::time::wall_clock_ms;
@@ -73,6 +74,20 @@ pub enum AuthCommand {
     },
     /// Create an access token for a program that can't use a certificate, or revoke one. The token is shown only once.
     Token(TokenArgs),
+    /// List invitations, devices, node tokens and access tokens.
+    Credentials {
+        /// Show only those of this user or node.
+        name: Option<String>,
+    },
+    /// Revoke one credential, such as a lost laptop. Its holder keeps their name, roles and other credentials.
+    End {
+        /// Its id, from `zyflow auth credentials`.
+        #[arg(required_unless_present = "unlisted")]
+        id: Option<String>,
+        /// Instead, revoke this user's unlisted certificates: those issued by hand or by an earlier release.
+        #[arg(long, value_name = "NAME", conflicts_with = "id")]
+        unlisted: Option<String>,
+    },
     /// Permanently remove a user, service account, node or group: certificates, tokens and open connections.
     Remove(RemoveArgs),
     /// After a restore from a backup, confirm that the permissions are correct; until then only administrators have
@@ -145,6 +160,15 @@ pub async fn run(caller: &Caller, command: AuthCommand) -> Result<Reply> {
         AuthCommand::Group { name, group, leave: true } => change(caller, &name, RightsChange::Left { group }).await,
         AuthCommand::Owner { agent, owner } => change(caller, &agent, RightsChange::Owned { by: owner }).await,
         AuthCommand::Token(args) => token(caller, args).await,
+        AuthCommand::Credentials { name } => {
+            let mut all = credential::list(caller).await?;
+            all.retain(|each| name.as_ref().is_none_or(|name| *name == each.holder));
+            Ok(Reply::new(Data::Credentials(all), None))
+        }
+        AuthCommand::End { id, unlisted } => {
+            let target = id.map_or_else(|| Target::UnlistedOf(unlisted.unwrap_or_default()), Target::Id);
+            Ok(Reply::new(Data::Credentials(credential::revoke(caller, target).await?), None))
+        }
         AuthCommand::Remove(args) => remove(caller, args).await,
         AuthCommand::Confirm => change(caller, CLIENTS, RightsChange::Confirmed).await,
     }
@@ -167,8 +191,8 @@ async fn token(caller: &Caller, args: TokenArgs) -> Result<Reply> {
         return change(caller, &owner, RightsChange::TokenEnded { number }).await;
     }
     let (note, until) = (args.note.unwrap_or_default(), Time(ClusterTime(wall_clock_ms() + args.length_ms)));
-    let request = NewToken { owner: owner.clone(), note, role: args.role, project: args.project, until };
-    Ok(Reply::written(permission::create_token(caller, request).await?, |token| {
+    let request = NewToken { owner: owner.clone(), note, role: args.role, project: args.project.clone(), until };
+    let reply = Reply::written(permission::create_token(caller, request).await?, |token| {
         Data::Fields(json!({
             "token": token.to_string(),
             "number": format!("{:x}", token.number),
@@ -176,7 +200,16 @@ async fn token(caller: &Caller, args: TokenArgs) -> Result<Reply> {
             "until": until,
             "use": "send it in the header `authorization: Bearer TOKEN`, and save it now: it isn't shown again",
         }))
-    }))
+    });
+    let scope = args.project.as_ref().map(|name| format!(" --project {name}")).unwrap_or_default();
+    let lacks_role = permission::lacks_role_by_name(caller, &owner, args.project.as_deref()).await;
+    let note = lacks_role.unwrap_or(false).then(|| {
+        format!(
+            "the token has no access yet, as {owner} has no role for it: run `zyflow auth grant {owner} {}{scope}`",
+            args.role
+        )
+    });
+    Ok(Reply { note, ..reply })
 }
 
 async fn remove(caller: &Caller, RemoveArgs { name, free, give_to }: RemoveArgs) -> Result<Reply> {
@@ -190,7 +223,18 @@ async fn remove(caller: &Caller, RemoveArgs { name, free, give_to }: RemoveArgs)
     };
     let note = (!created.is_empty())
         .then(|| format!("{}: check the spelling. Nobody can join under this name any more", was_unknown(&name)));
-    let item = json!({ "name": name, "removed": true, "tasks": tasks, "tasks_are": tasks_are });
+    let mut item = json!({ "name": name, "removed": true, "tasks": tasks, "tasks_are": tasks_are });
+    // An older node can't list them, and has recorded no issuers.
+    let issued = credential::list(caller)
+        .await
+        .unwrap_or_default()
+        .into_iter()
+        .filter(|each| each.issuer == name && each.state == "active");
+    let issued: Vec<_> = issued.map(|each| format!("{} ({} of {})", each.id, each.kind, each.holder)).collect();
+    if !issued.is_empty() {
+        item["issued"] = issued.into();
+        item["issued_are"] = "still valid: revoke each with `zyflow auth end ID`".into();
+    }
     Ok(Reply { note, ..Reply::new(Data::Fields(item), Some(revision)) })
 }
 

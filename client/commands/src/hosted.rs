@@ -169,6 +169,7 @@ async fn dispatch(caller: &Caller, command: Command) -> Result<Reply> {
             | AuthCommand::Grant { .. }
             | AuthCommand::Revoke { .. }
             | AuthCommand::Token(_)
+            | AuthCommand::Credentials { .. }
             | AuthCommand::Remove(_)),
         ) => auth::run(caller, command).await,
         Command::Spec(SpecCommand::Show(args)) => change::text(caller, args).await,

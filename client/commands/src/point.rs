@@ -16,6 +16,9 @@ pub enum PointCommand {
         /// Why you create it.
         #[arg(long, default_value = "")]
         note: String,
+        /// The project that it belongs to; then a role in that project is enough.
+        #[arg(long, value_name = "NAME")]
+        project: Option<String>,
     },
     /// List all rollback points.
     List,
@@ -34,8 +37,8 @@ pub enum PointCommand {
 /// Runs a point command.
 pub async fn run(caller: &Caller, command: PointCommand) -> Result<Reply> {
     Ok(match command {
-        PointCommand::Create { name, note } => {
-            let commit = point::create(caller, &name, note).await?;
+        PointCommand::Create { name, note, project } => {
+            let commit = point::create(caller, &name, note, project.as_deref()).await?;
             let id = commit.new_id()?;
             Reply::written(commit, |at| Data::Fields(json!({ "name": name, "id": id, "at": at })))
         }

@@ -8,6 +8,7 @@ use zyflow_ops::comment::Comment;
 use zyflow_ops::conflict::{Conflict, Resolved};
 use zyflow_ops::event::Event;
 use zyflow_ops::history::TaskVersion;
+use zyflow_ops::permission::credential::Credential;
 use zyflow_ops::permission::{OwnPermissions, Principal};
 use zyflow_ops::point::Point;
 use zyflow_ops::project::{Project, Rules};
@@ -66,6 +67,7 @@ pub enum Data {
     OwnPermissions(OwnPermissions),
     Principal(Principal),
     Principals(Vec<Principal>),
+    Credentials(Vec<Credential>),
     Confirmed(Principal),
     Retention {
         #[serde(skip)]

@@ -124,6 +124,11 @@ pub async fn rename(
     to: String,
     expect: Option<Revision>,
 ) -> Result<Commit<Moved>> {
+    project_for_new_file(caller, &change.project, &to).await?;
+    relocate(caller, change, to, expect).await
+}
+
+async fn relocate(caller: &Caller, change: FoundChange, to: String, expect: Option<Revision>) -> Result<Commit<Moved>> {
     let body = Body::MoveChange { change: change.id.0, path: to.clone(), from: change.path.clone() };
     let commit = commit(caller, &change, body, expect).await?;
     Ok(commit.with(Moved { id: change.id, from: change.path, to, project: change.project }))
@@ -146,7 +151,7 @@ pub async fn archive(
     if open > 0 {
         caller.confirm(&format!("{open} tasks of {} are still open. Archive it anyway?", change.path))?;
     }
-    rename(caller, change, path, expect).await
+    relocate(caller, change, path, expect).await
 }
 
 /// The project with this name, if its checkouts would sync a file at `path`.

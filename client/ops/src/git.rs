@@ -35,7 +35,7 @@ impl repo::Link for Connection {
 }
 
 fn request(project: &str, operation: Operation) -> v1::GitRequest {
-    v1::GitRequest { project: project.to_owned(), operation: Some(operation) }
+    v1::GitRequest { project_id: None, project: project.to_owned(), operation: Some(operation) }
 }
 
 async fn call(caller: &Caller, project: &str, operation: Operation) -> Result<v1::GitResponse> {

@@ -1,5 +1,6 @@
 //! Roles, groups and access tokens.
 
+pub mod credential;
 mod removal;
 
 use serde::Serialize;
@@ -31,6 +32,9 @@ pub struct Principal {
     /// The person that an agent works for.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub owner: Option<String>,
+    /// It gets nothing from the group `clients`.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub restricted: bool,
 }
 
 /// An access token, without its secret.
@@ -54,14 +58,22 @@ impl From<v1::Principal> for Principal {
             v1::Principal { owner: Some(_), .. } => "agent",
             _ => "principal",
         };
-        let v1::Principal { name, rights, groups, tokens, owner, .. } = principal;
+        let v1::Principal { name, rights, groups, tokens, owner, restricted, .. } = principal;
         let tokens = tokens.into_iter().map(|token| TokenInfo {
             number: format!("{:x}", token.number),
             note: token.note,
             right: token.right.as_ref().map(right).unwrap_or_default(),
             until: Time(ClusterTime(token.until_ms)),
         });
-        Self { name, kind, rights: rights.iter().map(right).collect(), groups, tokens: tokens.collect(), owner }
+        Self {
+            name,
+            kind,
+            rights: rights.iter().map(right).collect(),
+            groups,
+            tokens: tokens.collect(),
+            owner,
+            restricted,
+        }
     }
 }
 
@@ -160,15 +172,15 @@ pub async fn check(caller: &Caller, name: Option<String>, role: Role, project: O
 /// Lists all principals, or the one with this name.
 pub async fn list(caller: &Caller, name: Option<&str>) -> Result<Vec<Principal>> {
     let mut all = Vec::<Principal>::new();
-    loop {
+    let is_partial = loop {
         let listed = page(caller, name, all.last().map_or("", |last| &last.name)).await?;
         let is_last = !listed.more || listed.principals.is_empty();
         all.extend(listed.principals.into_iter().map(Principal::from));
         if is_last {
-            break;
+            break listed.partial;
         }
-    }
-    if name.is_none() && !all.iter().any(|principal| principal.name == CLIENTS) {
+    };
+    if name.is_none() && !is_partial && !all.iter().any(|principal| principal.name == CLIENTS) {
         let default = vec!["member everywhere".to_owned()];
         all.push(Principal { name: CLIENTS.to_owned(), kind: "group", rights: default, ..Principal::default() });
     }
@@ -186,7 +198,7 @@ pub async fn scope(caller: &Caller, project: Option<&str>) -> Result<RecordId> {
 /// Changes the permissions of `name`.
 pub async fn change(caller: &Caller, name: &str, change: RightsChange) -> Result<Commit<Changed>> {
     let commit = set(caller, name, change).await?;
-    let principal = page(caller, Some(name), "").await?.principals.pop();
+    let principal = page(caller, Some(name), "").await?.principals.into_iter().find(|found| found.name == name);
     let is_created = |principal: &v1::Principal| commit.created.contains(&RecordId::from_u64(principal.id));
     let is_new = name != CLIENTS && principal.as_ref().is_some_and(is_created);
     Ok(commit.with(Changed { principal: principal.map(Principal::from), is_new }))
@@ -206,6 +218,21 @@ pub async fn create_token(caller: &Caller, request: NewToken) -> Result<Commit<A
     let secret = AccessToken::generate(principal).map_err(|error| Failure::new(Code::File, error.to_string()))?;
     let token = record::Token { note, hash: secret.hash(), role, scope, until: until.0 };
     Ok(set(caller, &owner, RightsChange::TokenMade { number: secret.number, token }).await?.with(secret))
+}
+
+/// Whether `name` has no role in a project, or in any, apart from a certificate's. Their tokens then have no access.
+pub async fn lacks_role_by_name(caller: &Caller, name: &str, project: Option<&str>) -> Result<bool> {
+    let mut listed = page(caller, Some(name), "").await?;
+    let Some(mut user) = listed.principals.pop().filter(|_| !listed.partial) else { return Ok(false) };
+    user.groups.extend((!user.restricted).then(|| CLIENTS.to_owned()));
+    for group in &user.groups {
+        match page(caller, Some(group), "").await?.principals.pop() {
+            Some(group) => user.rights.extend(group.rights),
+            None if group == CLIENTS => return Ok(false),
+            None => {}
+        }
+    }
+    Ok(!user.rights.iter().any(|right| right.scope == 0 || project.is_none_or(|name| name == right.project)))
 }
 
 async fn set(caller: &Caller, name: &str, change: RightsChange) -> Result<Commit> {

@@ -1,7 +1,7 @@
 //! Rollback points: named revisions.
 
 use serde::Serialize;
-use zyflow_machine::command::Body;
+use zyflow_machine::command::{Body, Extension, Step};
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::record;
 use zyflow_sdk::read::Answer;
@@ -41,13 +41,13 @@ pub async fn get(caller: &Caller, name: &str) -> Result<Point> {
 }
 
 /// Names the revision that the caller reads, and returns that revision.
-pub async fn create(caller: &Caller, name: &str, note: String) -> Result<Commit<Revision>> {
+pub async fn create(caller: &Caller, name: &str, note: String, project: Option<&str>) -> Result<Commit<Revision>> {
     let at = match caller.read.at {
         Some(at) => at,
         None => caller.client.revision(caller.now()).await?,
     };
     let body = Body::CreatePoint { name: name.to_owned(), at: Some(at), note, is_automatic: false };
-    Ok(caller.commit(body, &format!("rollback point {name}")).await?.with(at))
+    Ok(commit(caller, name, body, project).await?.with(at))
 }
 
 /// Creates an automatic point before a step, and returns its name.
@@ -56,8 +56,20 @@ pub(crate) async fn before(caller: &Caller, step: &str, project: &str) -> Result
     let name = format!("before-{step}-{at}");
     let body =
         Body::CreatePoint { name: name.clone(), at: Some(at), note: format!("in {project}"), is_automatic: true };
-    caller.commit(body, &format!("rollback point {name}")).await?;
+    commit(caller, &name, body, None).await?;
     Ok(name)
+}
+
+/// Since level 5, a point can belong to a project, whose members may then create and see it.
+async fn commit(caller: &Caller, name: &str, body: Body, project: Option<&str>) -> Result<Commit> {
+    let mut extension = None;
+    if let Some(project) = project {
+        let id = crate::permission::scope(caller, Some(project)).await?;
+        if crate::project::settings(&caller.after(Revision(0)), id).await?.is_some() {
+            extension.insert(Extension::default()).steps.push(Step::PointFor(id));
+        }
+    }
+    caller.commit_with(body, extension, &format!("rollback point {name}")).await
 }
 
 /// Removes a rollback point. Its revision stays.

@@ -1,6 +1,7 @@
 //! Projects and their policies.
 
 mod default_files;
+mod edit;
 
 use std::collections::BTreeMap;
 
@@ -21,6 +22,7 @@ use crate::task::Status;
 use crate::{Caller, Code, Commit, Failure, Id, Result, queue, resolve};
 
 pub use default_files::DEFAULT_FILES;
+pub use edit::{Edit, Edited, edit};
 
 /// A named set of synced files.
 #[derive(Clone, Debug, Serialize, ToSchema)]

@@ -113,7 +113,11 @@ async fn target(caller: &Caller, scope: &Scope, to: Revision) -> Result<(command
     match (scope.project.as_deref(), &scope.change) {
         (None, None) => Ok((command::Scope::All, "everything".to_owned())),
         (Some(name), None) => {
-            let id = resolve::project(&caller.client, caller.now(), name).await?.value.id;
+            let find = |at| resolve::project(&caller.client, Read { at, ..caller.read }, name);
+            let id = match find(None).await {
+                Err(failure) if failure.code == Code::NotFound => find(Some(to)).await?.value.id,
+                found => found?.value.id,
+            };
             Ok((command::Scope::Project(id), format!("project {name}")))
         }
         (project, Some(name)) => {

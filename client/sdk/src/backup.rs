@@ -178,6 +178,12 @@ impl Client {
         }
     }
 
+    /// Tells the node that a current backup is stored. A failure, as with an older node, only leaves its metric behind.
+    pub async fn confirm_backup(&self, within: Duration) {
+        let mut service = BackupClient::new(self.channel(self.preferred(), 0));
+        drop(timeout(within, service.confirm_backup(zyflow_api::v1::ConfirmBackupRequest {})).await);
+    }
+
     /// One object, whole as far as its bytes came; `None` = there is nothing new.
     async fn read_object(
         &self,
@@ -274,9 +280,21 @@ async fn read(place: &Place, number: u32) -> Result<Checked, BackupError> {
 ///
 /// # Errors
 /// The first that is wrong, missing, or can't be read.
-pub async fn verify(place: &Place, mut found: impl FnMut(&Checked)) -> Result<(), BackupError> {
-    let mut last: Option<Checked> = None;
-    for number in place.list().await? {
+pub async fn verify(place: &Place, found: impl FnMut(&Checked)) -> Result<(), BackupError> {
+    verify_after(place, None, found).await
+}
+
+/// Like [`verify`], for the objects after `last`.
+///
+/// # Errors
+/// As [`verify`].
+pub async fn verify_after(
+    place: &Place,
+    mut last: Option<Checked>,
+    mut found: impl FnMut(&Checked),
+) -> Result<(), BackupError> {
+    let after = last.as_ref().map(|last| last.header.number);
+    for number in place.list().await?.into_iter().filter(|number| Some(*number) > after) {
         let checked = read(place, number).await?;
         let follows = last.as_ref().map_or_else(|| may_begin(&checked.header), |last| last.precedes(&checked.header));
         follows.map_err(|source| BackupError::Object { number, place: place.to_string(), source })?;

@@ -59,6 +59,7 @@ pub mod backup;
 pub mod channel;
 pub mod client;
 pub mod code;
+pub mod endpoints;
 pub mod error;
 mod failure;
 pub mod moment;

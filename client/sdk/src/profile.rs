@@ -72,6 +72,12 @@ pub enum ProfileError {
     },
 }
 
+pub(crate) fn is_address(address: &str) -> bool {
+    address.rsplit_once(':').is_some_and(|(host, port)| {
+        !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0) && !address.contains(['/', '@', ' '])
+    })
+}
+
 impl Profile {
     /// Reads and checks a profile.
     ///
@@ -83,6 +89,11 @@ impl Profile {
         let malformed = |source| ProfileError::Malformed { path: path.to_owned(), source: Box::new(source) };
         let mut profile: Self = toml::from_str(&text).map_err(malformed)?;
         profile.check().map_err(|problem| ProfileError::Invalid { path: path.to_owned(), problem })?;
+        for address in crate::endpoints::learned(path) {
+            if !profile.endpoints.contains(&address) && profile.endpoints.len() < ENDPOINTS_MAX {
+                profile.endpoints.push(address);
+            }
+        }
         let folder = path.parent().unwrap_or(Path::new(""));
         for file in [&mut profile.ca, &mut profile.cert, &mut profile.key] {
             *file = folder.join(&*file);
@@ -118,10 +129,7 @@ impl Profile {
             ));
         }
         for address in &self.endpoints {
-            let is_address = address.rsplit_once(':').is_some_and(|(host, port)| {
-                !host.is_empty() && port.parse::<u16>().is_ok_and(|port| port > 0) && !address.contains(['/', '@', ' '])
-            });
-            if !is_address {
+            if !is_address(address) {
                 return Err(format!(
                     "invalid address `{address}` in `endpoints`: write \"HOST:PORT\", without https://"
                 ));

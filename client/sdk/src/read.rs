@@ -384,11 +384,23 @@ impl Client {
     /// # Errors
     /// See [`ClientError`]; the code is `NOT_FOUND` where the task doesn't exist.
     pub async fn comments(&self, read: Read, task: RecordId) -> Result<Answer<Vec<Comment>>, ClientError> {
-        self.read(read, Query::Comments(ask::Comments { task: task.to_u64() }), |answer| {
-            let Got::Comments(list) = answer else { return None };
-            Some(list.comments.into_iter().map(|found| must("comment.record", found.record)?.try_into()).collect())
-        })
-        .await
+        let (mut all, mut read) = (Vec::new(), read);
+        loop {
+            let query = Query::Comments(ask::Comments { task: task.to_u64(), skip: u32::try_from(all.len()).ok() });
+            let page = self.read(read, query, |answer| {
+                let Got::Comments(list) = answer else { return None };
+                let comments: Result<Vec<Comment>, _> =
+                    list.comments.into_iter().map(|found| must("comment.record", found.record)?.try_into()).collect();
+                Some(comments.map(|comments| (comments, list.more)))
+            });
+            let mut page = page.await?;
+            let (comments, has_more) = &mut page.value;
+            all.append(comments);
+            if !*has_more {
+                return Ok(page.map(|_| all));
+            }
+            read.at = Some(page.revision);
+        }
     }
 
     /// All rollback points, by name.

@@ -107,19 +107,19 @@ fn keep(profile: &Profile, renewed: &str) -> Result<(), RenewError> {
 }
 
 async fn ask(client: &Client, request: v1::RenewCertificateRequest, within: Duration) -> Result<String, ClientError> {
-    let mut node = 0;
+    // The preferred node has answered last. A lost machine may take the whole deadline.
+    let (first, count, mut tried) = (client.preferred(), client.endpoints().len(), 0);
     loop {
         let call = |mut admin: AdminClient<_>| {
             let request = request.clone();
             async move { admin.renew_certificate(request).await }
         };
-        match client.admin(node, within, call).await {
+        match client.admin((first + tried) % count, within, call).await {
             Ok(answer) => return Ok(answer.certificate),
             Err(error)
-                if node + 1 < client.endpoints().len()
-                    && matches!(error.code(), Code::Precondition | Code::Connect) =>
+                if tried + 1 < count && matches!(error.code(), Code::Precondition | Code::Connect | Code::Timeout) =>
             {
-                node += 1;
+                tried += 1;
             }
             Err(error) => return Err(error),
         }

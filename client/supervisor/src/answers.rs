@@ -46,8 +46,10 @@ pub struct Wishes {
     pub take: Option<Take>,
     /// What marks mean in it; `None` = as the project says, or each file's own dialect.
     pub convention: Option<Convention>,
-    /// It is bound already, and only gets the policy.
+    /// It is bound already, and only gets the policy and `allowed`.
     pub only_policy: bool,
+    /// See [`zyflow_checkout::Terms::allowed`].
+    pub allowed: Vec<String>,
 }
 
 impl TryFrom<&v1::CheckoutAddRequest> for Wishes {
@@ -63,7 +65,13 @@ impl TryFrom<&v1::CheckoutAddRequest> for Wishes {
         let convention = convention.map_err(|error: ConventionError| {
             ApiError::new(ErrorCode::Invalid, format!("the dialect can't be used: {error}"))
         })?;
-        Ok(Self { policy, take: take(request.take()), convention, only_policy: request.only_policy })
+        Ok(Self {
+            policy,
+            take: take(request.take()),
+            convention,
+            only_policy: request.only_policy,
+            allowed: request.allowed.clone(),
+        })
     }
 }
 
@@ -143,6 +151,7 @@ pub fn checkout(binding: &Binding, status: &CheckoutStatus) -> v1::Checkout {
         dirtied: status.dirtied.clone(),
         notes: status.notes.clone(),
         is_git: status.is_git,
+        forgotten: status.forgotten.0,
     }
 }
 

@@ -26,7 +26,7 @@ use zyflow_crypto::LocalKey;
 
 pub use census::Census;
 pub use disk::ask_disk;
-use list::{Binding, List, Policy};
+use list::{Binding, List};
 
 /// Checkouts on one machine: each costs a thread's share of inotify and a scan a minute.
 const CHECKOUTS_MAX: usize = 256;
@@ -134,7 +134,8 @@ pub enum CheckoutsError {
     },
 }
 
-struct Running {
+struct Running<C> {
+    cluster: Arc<C>,
     binding: Binding,
     handle: Handle,
     stop: CancellationToken,
@@ -142,11 +143,11 @@ struct Running {
 }
 
 /// All checkouts of a machine.
-pub struct Checkouts<H> {
+pub struct Checkouts<H: Home> {
     home: Arc<H>,
     list: List,
     runtime: Runtime,
-    running: Mutex<BTreeMap<PathBuf, Running>>,
+    running: Mutex<BTreeMap<PathBuf, Running<H::Cluster>>>,
     /// What was counted last.
     census: parking_lot::Mutex<Census>,
 }
@@ -173,7 +174,12 @@ impl<H: Home> Checkouts<H> {
     }
 
     /// Starts an engine, once the one that it replaces has ended.
-    fn spawn(&self, binding: Binding, take: Option<Take>, replaced: Option<Running>) -> Running {
+    fn spawn(
+        &self,
+        binding: Binding,
+        take: Option<Take>,
+        replaced: Option<Running<H::Cluster>>,
+    ) -> Running<H::Cluster> {
         let (cluster, config) = self.home.open(&binding);
         let config = Config {
             root: binding.root.clone(),
@@ -184,7 +190,8 @@ impl<H: Home> Checkouts<H> {
             convention: binding.convention.clone(),
             ..config
         };
-        let (checkout, handle) = Checkout::new(config, Arc::new(cluster));
+        let cluster = Arc::new(cluster);
+        let (checkout, handle) = Checkout::new(config, Arc::clone(&cluster));
         if let Some(replaced) = &replaced {
             replaced.stop.cancel();
             if replaced.handle.is_paused() {
@@ -204,7 +211,7 @@ impl<H: Home> Checkouts<H> {
             };
             checkout.keep_running(stopped, may_begin).await;
         });
-        Running { binding, handle, stop, task }
+        Running { cluster, binding, handle, stop, task }
     }
 
     /// Binds a folder and starts its engine. `before` runs once nothing is in the way, and before anything is stored of the binding; it is
@@ -240,22 +247,62 @@ impl<H: Home> Checkouts<H> {
         Ok(())
     }
 
-    /// Gives the checkout that is bound as `root` another policy. It keeps what it has agreed on with the cluster.
+    /// Gives the checkout that is bound as `root` another policy, and more allowed patterns. Its sync state stays.
     ///
     /// # Errors
     /// Where it isn't bound, or the list can't be written.
-    pub async fn set_policy(&self, root: &Path, policy: Policy) -> Result<(), CheckoutsError> {
+    pub async fn reconfigure(&self, root: &Path, wishes: answers::Wishes) -> Result<(), CheckoutsError> {
+        let edit = |binding: &mut Binding| {
+            binding.policy = wishes.policy;
+            for glob in wishes.allowed {
+                let allowed = binding.terms.allowed.get_or_insert_default();
+                allowed.extend((!allowed.contains(&glob)).then_some(glob));
+            }
+        };
+        self.update(root, true, edit).await
+    }
+
+    /// Gives bindings the new names of their projects, and older bindings their projects' ids.
+    pub async fn follow_projects(&self) {
+        let outdated = |Running { binding, cluster, handle, .. }: &Running<H::Cluster>| {
+            let (id, project) = cluster.project(&binding.project).ok()??;
+            let is_renamed = project.name != binding.project;
+            // A checkout that doesn't run may be connected to another cluster.
+            let is_running = || {
+                Some(handle.status())
+                    .is_some_and(|status| status.stopped.is_none() && (status.is_ready || status.is_git))
+            };
+            ((is_renamed || binding.terms.project_id.is_none()) && is_running())
+                .then(|| (binding.root.clone(), id, project.name, is_renamed))
+        };
+        let outdated: Vec<_> = self.running.lock().await.values().filter_map(outdated).collect();
+        for (root, id, name, is_renamed) in outdated {
+            let edit = |binding: &mut Binding| {
+                binding.terms.project_id = Some(id);
+                binding.terms.first_name.get_or_insert(std::mem::replace(&mut binding.project, name));
+            };
+            if let Err(error) = self.update(&root, is_renamed, edit).await {
+                tracing::warn!(%error, "cannot update a checkout's project");
+            }
+        }
+    }
+
+    async fn update(&self, root: &Path, restarts: bool, edit: impl FnOnce(&mut Binding)) -> Result<(), CheckoutsError> {
         let mut running = self.running.lock().await;
         let mut bindings = self.list.load()?;
         let binding = bindings
             .iter_mut()
             .find(|binding| binding.root == root)
             .ok_or_else(|| CheckoutsError::NotBound(root.into()))?;
-        binding.policy = policy;
+        edit(binding);
         let binding = binding.clone();
         self.list.save(&bindings)?;
-        let replaced = running.remove(root);
-        running.insert(root.into(), self.spawn(binding, None, replaced));
+        if let Some(old) = running.remove(root) {
+            running.insert(
+                root.into(),
+                if restarts { self.spawn(binding, None, Some(old)) } else { Running { binding, ..old } },
+            );
+        }
         Ok(())
     }
 
@@ -312,7 +359,7 @@ impl<H: Home> Checkouts<H> {
 
     /// All bindings with what is known of them, by path.
     pub async fn all(&self) -> Vec<(Binding, CheckoutStatus)> {
-        let status = |running: &Running| (running.binding.clone(), running.handle.status());
+        let status = |running: &Running<_>| (running.binding.clone(), running.handle.status());
         self.running.lock().await.values().map(status).collect()
     }
 
@@ -352,7 +399,7 @@ fn delete_retired(folder: &Path) -> std::io::Result<()> {
     Ok(())
 }
 
-async fn stop(all: Vec<Running>) {
+async fn stop<C>(all: Vec<Running<C>>) {
     for running in &all {
         running.stop.cancel();
     }

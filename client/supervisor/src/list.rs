@@ -1,11 +1,12 @@
 //! The list of checkouts on the disk. It is written whole, to a temporary file that is fsynced and renamed.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::path::{Path, PathBuf};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use zyflow_checkout::WritePolicy;
+use zyflow_checkout::{Terms, WritePolicy};
 use zyflow_spec::Convention;
 use zyflow_stdx::atomic_file;
 
@@ -26,6 +27,9 @@ pub struct Binding {
     /// What marks mean in it, as `zyflow_spec::Convention` writes it; absent = as the project says, or each file's own dialect.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub convention: Option<Convention>,
+    /// Stored in a file of its own, as earlier releases refuse unknown fields in the list.
+    #[serde(skip)]
+    pub terms: Terms,
 }
 
 impl Binding {
@@ -33,7 +37,7 @@ impl Binding {
     #[must_use]
     pub fn new(root: PathBuf, project: &str, policy: Policy, convention: Option<Convention>, kind: &str) -> Self {
         let state = format!("{kind}{}", uuid::Uuid::now_v7().simple());
-        Self { root, project: project.to_owned(), policy, state, convention }
+        Self { root, project: project.to_owned(), policy, state, convention, terms: Terms::default() }
     }
 }
 
@@ -89,7 +93,12 @@ impl List {
     /// # Errors
     /// The list can't be read.
     pub fn load(&self) -> Result<Vec<Binding>, CheckoutsError> {
-        self.read("bindings.json")
+        let mut bindings: Vec<Binding> = self.read("bindings.json")?;
+        let mut terms: BTreeMap<String, Terms> = self.read("terms.json")?;
+        for binding in &mut bindings {
+            binding.terms = terms.remove(&binding.state).unwrap_or_default();
+        }
+        Ok(bindings)
     }
 
     /// Puts these in the place of all that there were.
@@ -97,6 +106,11 @@ impl List {
     /// # Errors
     /// The list can't be written.
     pub fn save(&self, bindings: &[Binding]) -> Result<(), CheckoutsError> {
+        // The terms of both lists, so that a crash between the two writes loses none.
+        let old = self.load()?;
+        let terms: BTreeMap<_, _> =
+            old.iter().chain(bindings).map(|binding| (&binding.state, &binding.terms)).collect();
+        self.write("terms.json", &terms)?;
         self.write("bindings.json", bindings)
     }
 

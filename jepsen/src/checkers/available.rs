@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{holds, unknown, violated};
-use crate::faults::Fault;
+use crate::faults::{Fault, Partition};
 use crate::history::{Entry, Kind, Process};
 use crate::verdict::Verdict;
 
@@ -158,6 +158,11 @@ pub(super) fn check(entries: &[Entry]) -> Verdict {
             format!("no write succeeded for {} s after {} had healed", BACK_WITHIN_NS / 1_000_000_000, late.fault);
         return violated(NAME, reason, shown.map(|entry| entry.index));
     }
+    if let Some(stalled) = recoveries.iter().find(|fault| has_stalled_majority(fault, &recoveries)) {
+        let reason =
+            format!("a connected majority accepted no write for {} ms during {}", stalled.pause_ms, stalled.fault);
+        return violated(NAME, reason, None);
+    }
     if let Some(shown) = silent_between_faults(entries) {
         let seconds = BACK_WITHIN_NS / 1_000_000_000;
         return violated(NAME, format!("no write succeeded for a total of {seconds} s between faults"), shown);
@@ -168,6 +173,18 @@ pub(super) fn check(entries: &[Entry]) -> Verdict {
         .unwrap_or_default();
     let back = slowest.back_ms;
     holds(NAME, format!("writes resumed at most {back} ms after a fault; the longest pause was {pause} ms{share}"))
+}
+
+/// Whether writes stopped for too long under a lone fault that leaves a majority connected.
+fn has_stalled_majority(fault: &Recovery, all: &[Recovery]) -> bool {
+    let limit_ms = BACK_WITHIN_NS / 1_000_000;
+    let overlaps = |other: &&Recovery| {
+        other.began_ms <= fault.healed_ms.saturating_add(fault.back_ms)
+            && fault.began_ms <= other.healed_ms.saturating_add(other.back_ms)
+    };
+    matches!(Fault::named(&fault.fault), Some(Fault::Partition(Partition::Partial) | Fault::SlowElection))
+        && fault.pause_ms > limit_ms
+        && all.iter().filter(overlaps).count() == 1
 }
 
 /// The last answer, and the entry by which the times without any fault, each less [`RECOVERY_NS`], add up to more than an answer may take.

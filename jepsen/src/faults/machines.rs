@@ -121,6 +121,15 @@ pub(super) async fn slow_disk(stage: &mut Stage<'_>, by: Duration) -> anyhow::Re
     Ok(happened(usize::try_from(after - delayed)?, "slow syncs"))
 }
 
+pub(super) async fn slow_election(stage: &mut Stage<'_>) -> anyhow::Result<Done> {
+    let machines = stage.world.machines();
+    let delay = |by| machines.iter().try_for_each(|machine| machine.controls.delay_syncs(by));
+    delay(Duration::from_millis(150))?;
+    let killed = kill(stage).await;
+    delay(Duration::ZERO)?;
+    killed
+}
+
 pub(super) fn happened(count: usize, what: &str) -> Done {
     if count == 0 { Done::Skipped(format!("no {what}")) } else { Done::Healed(format!("{count} {what}")) }
 }

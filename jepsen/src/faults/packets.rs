@@ -127,6 +127,15 @@ fn cuts(
             let side = shuffled.get(..minority)?;
             between(side, &without(side))
         }
+        Partition::Partial => {
+            let leader = leader?;
+            shuffled.retain(|node| *node != leader);
+            let majority = shuffled.get(..=nodes.len() / 2)?;
+            let sides = [majority, &[leader, majority[0]]];
+            directions(nodes)
+                .filter(|(from, to)| !sides.iter().any(|side| side.contains(from) && side.contains(to)))
+                .collect()
+        }
         Partition::OneWay => directions(nodes).filter(|(_, to)| *to == alone).collect(),
     };
     (!cuts.is_empty()).then_some(cuts)
@@ -162,6 +171,7 @@ mod tests {
             assert_eq!(sorted(Partition::Halves, seed), [2, 2, 3, 3, 3]);
             assert_eq!(sorted(Partition::Ring, seed), [3; 5], "everybody hears a majority");
             assert_eq!(sorted(Partition::Bridge, seed), [3, 3, 3, 3, 5]);
+            assert_eq!(sorted(Partition::Partial, seed), [1, 2, 3, 3, 4]);
             assert_eq!(heard(Partition::LeaderInMinority, seed)[2], 2);
             assert_eq!(heard(Partition::LeaderInMajority, seed)[2], 3);
         }

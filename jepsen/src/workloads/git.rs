@@ -61,7 +61,7 @@ impl Checkout {
     }
 
     async fn send(&mut self, worker: &Worker, operation: Operation) -> Result<Done, ClientError> {
-        let request = v1::GitRequest { project: self.project.1.clone(), operation: Some(operation) };
+        let request = v1::GitRequest { project_id: None, project: self.project.1.clone(), operation: Some(operation) };
         self.state = worker.client().git(request, worker.newest().within).await?;
         let (revision, filter) =
             (Revision(self.state.revision), TaskFilter { project: Some(self.project.0), ..TaskFilter::default() });

@@ -18,6 +18,7 @@ use parking_lot::{Mutex, MutexGuard};
 use rand::RngExt;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
+use zyflow_client::read::{Consistency, Read};
 use zyflow_machine::command::Body;
 use zyflow_machine::id::Revision;
 
@@ -60,7 +61,8 @@ async fn work(mut worker: Worker, register: Arc<Register>) {
     while worker.turn().await {
         let key = register.key(register.uses.fetch_add(1, Ordering::Relaxed));
         match worker.random.random_range(0..10) {
-            0..4 => register.read(&mut worker, key).await,
+            0..2 => register.read(&mut worker, key, Consistency::Linearizable).await,
+            2..4 => register.read(&mut worker, key, Consistency::Lease).await,
             4..7 => register.write(&mut worker, key).await,
             7..9 => register.compare_and_set(&mut worker, key).await,
             _ => register.write_several(&mut worker, key).await,
@@ -76,7 +78,7 @@ async fn final_reads(scene: Arc<Scene>, register: Arc<Register>) {
         for nth in 0..LIVE_KEYS {
             let key = register.key(uses + nth);
             register.write(&mut worker, key).await;
-            register.read(&mut worker, key).await;
+            register.read(&mut worker, key, Consistency::Linearizable).await;
         }
     }
 }
@@ -88,10 +90,10 @@ impl Register {
         (round * LIVE_KEYS + uses % LIVE_KEYS).min(self.tasks.ids.len() - 1)
     }
 
-    async fn read(&self, worker: &mut Worker, key: usize) {
+    async fn read(&self, worker: &mut Worker, key: usize, consistency: Consistency) {
         let asked = json!([key, null]);
         worker.invoke("read", asked.clone());
-        let found = worker.client().task(worker.newest(), self.tasks.ids[key]).await;
+        let found = worker.client().task(Read { consistency, ..worker.newest() }, self.tasks.ids[key]).await;
         let answer = found.map_err(|error| Failure::of_read(&error)).map(|task| {
             let number: Option<u64> = note(&task.value).parse().ok();
             self.see(key, task.revision, number);

@@ -1,6 +1,7 @@
 //! The layer in front of all services that enforces the permissions in [`CALLS`].
 
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use futures::future::BoxFuture;
@@ -12,6 +13,7 @@ use zyflow_crypto::{AccessToken, TokenKind};
 use zyflow_machine::record::Role;
 
 use super::{Asker, Looked, Rights, Scope, denied};
+use crate::jobs::upgrade::Upgrade;
 use crate::telemetry::metrics::Metrics;
 pub use crate::transport::calls::{CALLS, Call, Takes};
 use crate::transport::stream::Caller;
@@ -32,13 +34,19 @@ impl Call {
 pub struct Guarded<S> {
     inner: S,
     rights: Rights,
+    upgrade: Option<Arc<Upgrade>>,
 }
 
 impl<S> Guarded<S> {
     /// Lets through to `inner` what `rights` allow.
     #[must_use]
     pub fn new(inner: S, rights: Rights) -> Self {
-        Self { inner, rights }
+        Self { inner, rights, upgrade: None }
+    }
+
+    /// Lets the first requests to a new cluster wait until it has the newest level.
+    pub(crate) fn with_upgrade(self, upgrade: Upgrade) -> Self {
+        Self { upgrade: Some(Arc::new(upgrade)), ..self }
     }
 }
 
@@ -69,11 +77,16 @@ where
             return Box::pin(inner.call(request));
         }
         let rights = self.rights.clone();
+        let upgrade =
+            self.upgrade.clone().filter(|_| !call.path.ends_with("Status") && !call.path.ends_with("/Upgrade"));
         let timed = Metrics::time_request(call.path);
         Box::pin(async move {
             let _timed = timed;
             let admitted = async {
                 let asker = asker?;
+                if let Some(upgrade) = upgrade {
+                    upgrade.wait_if_new().await;
+                }
                 admit(&rights, call, &asker).await?;
                 Ok::<_, ApiError>(asker)
             };

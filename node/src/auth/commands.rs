@@ -14,7 +14,7 @@ use zyflow_api::ApiError;
 use zyflow_api::v1::ErrorCode;
 use zyflow_crypto::TokenKind;
 use zyflow_machine::Level;
-use zyflow_machine::command::{Author, Body, Command, Scope as Rolled, Step};
+use zyflow_machine::command::{Author, BlockOp, BlockRef, Body, Command, Scope as Rolled, Step, TaskField};
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::outcome::{Outcome, Reject};
 use zyflow_machine::record::{Attached, Principal, Record, RightsChange, Role, RowKind};
@@ -44,9 +44,16 @@ struct Need<'b> {
 #[derive(Clone, Copy)]
 enum Place {
     Cluster,
+    /// Any one project.
+    Anywhere,
     Project(RecordId),
     /// The project that this record is in.
     Of(RecordId),
+    /// The blocker's project, unless the task waits for it already.
+    Blocker {
+        task: BlockRef,
+        blocker: RecordId,
+    },
 }
 
 /// Why a command isn't proposed.
@@ -134,12 +141,13 @@ impl Rights {
             if let Some(extension) = &mut extension {
                 extension.worker = asker.worker(std::mem::take(&mut extension.worker));
             }
+            let body = self.redact_edit(command.body.clone())?;
             let proposed = if self.tables().level() >= RIGHTS {
                 let author = Author { name: sign(&command.author.name, &looked), ..command.author.clone() };
-                let body = Body::Checked { rights: looked.at, body: Box::new(command.body.clone()) };
+                let body = Body::Checked { rights: looked.at, body: Box::new(body) };
                 Command { request: command.request, author, body, extension }
             } else {
-                Command { extension, ..command.clone() }
+                Command { request: command.request, author: command.author.clone(), body, extension }
             };
             let outcome = self.consensus().propose(proposed, deadline).await.map_err(|error| propose_error(&error))?;
             let Outcome::Rejected(Reject::RightsChanged { changed, .. }) = outcome else { return Ok(outcome) };
@@ -159,8 +167,11 @@ impl Rights {
                 stop = self.check_need(&looked, &mut view, &need).err();
             }
         };
-        each_need(body, &mut check);
-        extension.iter().flat_map(|extension| &extension.steps).map(need_of_step).for_each(check);
+        let steps = extension.as_ref().map_or(&[][..], |extension| &extension.steps);
+        if !matches!((body, steps), (Body::CreatePoint { .. }, [Step::PointFor(_)])) {
+            each_need(body, &mut check);
+        }
+        steps.iter().map(need_of_step).for_each(check);
         if let Some(stop) = stop {
             return Err(stop);
         }
@@ -178,13 +189,17 @@ impl Rights {
             None => view.insert(self.view()?),
         };
         let project = match need.place {
-            Place::Cluster => None,
+            Place::Anywhere if looked.allowed.projects.values().any(|role| *role >= need.role) => return Ok(()),
+            Place::Cluster | Place::Anywhere => None,
             Place::Project(project) => Some(project),
-            Place::Of(record) => project_of(view, record)?,
+            Place::Blocker { task, blocker } if waits_for(view, task, blocker)? => return Ok(()),
+            Place::Of(record) | Place::Blocker { blocker: record, .. } => project_of(view, record)?,
         };
         let Some(project) = project else { return Ok(looked.require(Scope::CLUSTER, need.role, need.what)?) };
         if looked.allowed.role(project).is_none() && looked.allowed.sight().is_some() {
-            let (Place::Project(named) | Place::Of(named)) = need.place else { return Err(Stop::Unseen(project)) };
+            let (Place::Project(named) | Place::Of(named) | Place::Blocker { blocker: named, .. }) = need.place else {
+                return Err(Stop::Unseen(project));
+            };
             return Err(Stop::Unseen(named));
         }
         let name = name_of(view, project)?;
@@ -248,7 +263,8 @@ fn project_of(view: &TablesView, record: RecordId) -> Result<Option<RecordId>, S
         match stored.kind {
             RowKind::Project => return Ok(Some(at)),
             RowKind::Change | RowKind::Block | RowKind::Conflict | RowKind::Comment => at = stored.parent,
-            RowKind::Point | RowKind::Retention | RowKind::Restore | RowKind::Attachment | RowKind::Principal => {
+            RowKind::Point => return Ok(Attached::project_of(view, at).map_err(|error| tables_error(&error))?),
+            RowKind::Retention | RowKind::Restore | RowKind::Attachment | RowKind::Principal => {
                 return Ok(None);
             }
         }
@@ -273,6 +289,13 @@ fn need_of_step(step: &Step) -> Need<'static> {
             Need { place: Place::Project(update.project), role: Role::Admin, what: "change the workflow of a project" }
         }
         Step::Git(update) => Need { place: Place::Project(update.project), role: Role::Member, what: "change a text" },
+        Step::SetAccount(_) => Need { place: Place::Cluster, role: Role::Admin, what: "change an account" },
+        Step::EditProject { project, .. } | Step::DeleteProject(project) => {
+            Need { place: Place::Project(*project), role: Role::Admin, what: "change or delete a project" }
+        }
+        Step::PointFor(project) => {
+            Need { place: Place::Project(*project), role: Role::Member, what: "create a rollback point" }
+        }
         Step::Configure { project, .. } => {
             Need { place: Place::Project(*project), role: Role::Admin, what: "change the policy of a project" }
         }
@@ -302,7 +325,9 @@ fn each_need(body: &Body, need: &mut impl FnMut(Need<'_>)) {
         | Body::Claim { task, .. }
         | Body::Release { task, .. }
         | Body::Comment { task, .. } => (Place::Of(*task), Role::Member, "change a task"),
-        Body::CreatePoint { .. } | Body::RemovePoint { .. } => (Place::Cluster, Role::Member, "create or delete a rollback point"),
+        Body::CreatePoint { is_automatic: true, .. } => (Place::Anywhere, Role::Member, "create a rollback point"),
+        Body::CreatePoint { .. } => (Place::Cluster, Role::Member, "create a rollback point without --project"),
+        Body::RemovePoint { point } => (Place::Of(*point), Role::Member, "delete a rollback point"),
         Body::SetPolicy { project, .. } => (Place::Project(*project), Role::Admin, "change the policy of a project"),
         Body::SetRetention { .. } => (Place::Cluster, Role::Admin, "change how much history is kept"),
         Body::Compact { .. } => (Place::Cluster, Role::Admin, "delete history"),
@@ -326,6 +351,41 @@ fn each_need(body: &Body, need: &mut impl FnMut(Need<'_>)) {
         },
     };
     need(Need { place, role, what });
+    for (task, blocker) in blockers(body) {
+        need(Need { place: Place::Blocker { task, blocker }, role: Role::Reader, what: "read that" });
+    }
+}
+
+/// The blockers that a body names, which may be in other projects, each with the task that waits for it.
+fn blockers(body: &Body) -> Vec<(BlockRef, RecordId)> {
+    let of_fields = |task: BlockRef, fields: &[TaskField]| -> Vec<_> {
+        let sets =
+            fields.iter().filter_map(|field| if let TaskField::BlockedBy(ids) = field { Some(ids) } else { None });
+        sets.flatten().map(|id| (task, *id)).collect()
+    };
+    if let Body::SetTask { task, fields, .. } | Body::Claim { task, fields, .. } = body {
+        return of_fields(BlockRef::Known(*task), fields);
+    }
+    let (Body::Edit { ops, .. } | Body::CreateChange { ops, .. }) = body else { return Vec::new() };
+    let of_op = |op: &BlockOp| {
+        if let BlockOp::SetBlockers { block, on } = op {
+            return on
+                .iter()
+                .filter_map(|other| if let BlockRef::Known(id) = other { Some((*block, *id)) } else { None })
+                .collect();
+        }
+        if let BlockOp::SetFields { block, fields } = op { of_fields(*block, fields) } else { Vec::new() }
+    };
+    ops.iter().flat_map(of_op).collect()
+}
+
+fn waits_for(view: &TablesView, task: BlockRef, blocker: RecordId) -> Result<bool, ApiError> {
+    let BlockRef::Known(task) = task else { return Ok(false) };
+    let stored = view.get(task).map_err(|error| tables_error(&error))?;
+    let Some(Record::Block(block)) = stored.as_ref().and_then(|stored| stored.record.as_ref()) else {
+        return Ok(false);
+    };
+    Ok(block.task.as_ref().is_some_and(|task| task.blocked_by.value.contains(&blocker)))
 }
 
 fn each_change(body: &Body, change: &mut impl FnMut(&str, &RightsChange)) {

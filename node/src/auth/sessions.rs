@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   certificate ─▶ link ─▶ session, under the link's number
-//!   OpenID provider ─────▶ session
+//!   `OpenID` provider ─────▶ session
 //! ```
 //! A link works once in the whole cluster: the command that replaces it is fenced by the rights that were looked at, so of two at the same time
 //! the second is looked at again, and finds no link.
@@ -56,8 +56,8 @@ impl Rights {
         Ok(session)
     }
 
-    /// A session for a person whom the provider has named. An account alone gives no right: somebody must have granted one to that name.
-    pub(crate) async fn admit(&self, name: &str, most: Role) -> Result<AccessToken, ApiError> {
+    /// Refuses a user who has no role without a certificate.
+    pub(crate) async fn require_own_role(&self, name: &str) -> Result<(), ApiError> {
         let known = self.newest_principal(name).await?.map(|(_, known)| known).filter(|known| !known.is_group);
         let allowed = {
             let view = self.view()?;
@@ -69,6 +69,11 @@ impl Rights {
                 "{name} has no role in this cluster: an administrator can give one with `zyflow auth grant {name} member`"
             )));
         }
+        Ok(())
+    }
+
+    /// A session for a person whom the provider has named. An account alone gives no right: somebody must have granted one to that name.
+    pub(crate) async fn admit(&self, name: &str, most: Role) -> Result<AccessToken, ApiError> {
         let asker = Asker::known(name, Certificate::Client);
         let session = generate(self.make_room(&asker).await?, TokenKind::OpenId)?;
         self.store(&asker, name, &session, most).await?;

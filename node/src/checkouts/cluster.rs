@@ -20,7 +20,7 @@ use zyflow_machine::record::{Project, Record, RowKind, Settings, TaskFields};
 use zyflow_machine::view::{Stored, View};
 use zyflow_raft::Consensus;
 use zyflow_spec::Known;
-use zyflow_storage::tables::{Tables, TablesError};
+use zyflow_storage::tables::{Tables, TablesError, TablesView};
 
 use crate::auth::{Asker, Rights};
 use crate::checkouts::recent_changes::TouchedLog;
@@ -44,7 +44,7 @@ pub struct NodeCluster {
     tables: Tables,
     owner: Option<Asker>,
     touched: Mutex<TouchedLog>,
-    /// The one that the checkout found last.
+    /// The checkout's project, once it was found. Its name may change.
     project: Mutex<Option<RecordId>>,
     /// The project, its version, and whether it had the git workflow then.
     workflow: Mutex<Option<(RecordId, EventId, bool)>>,
@@ -59,10 +59,35 @@ impl NodeCluster {
         Self { rights, consensus, tables, owner, touched, project: Mutex::default(), workflow: Mutex::default() }
     }
 
+    /// Ties it to a project, whatever that is called now.
+    #[must_use]
+    pub fn for_project(self, id: Option<RecordId>) -> Self {
+        Self { project: Mutex::new(id), ..self }
+    }
+
+    /// The checkout's project, also if it is deleted.
+    fn find_project(&self, view: &TablesView, name: &str) -> Result<Option<(RecordId, Arc<Stored>)>, TablesError> {
+        let mut known = self.project.lock();
+        if let Some(id) = *known {
+            return Ok(view.get(id)?.map(|stored| (id, stored)));
+        }
+        let found = view.project_named(name)?;
+        *known = found.as_ref().map(|(id, _)| *id);
+        Ok(found)
+    }
+
     /// The tables, as long as what they hold is believed: all that a checkout writes into files comes out of here, so on a node that is out of
     /// service none writes anything any more.
     fn tables(&self) -> Result<&Tables, ClusterError> {
         self.consensus.failure().map_or(Ok(&self.tables), |reason| Err(ClusterError::Unavailable(reason)))
+    }
+}
+
+fn cluster_error(error: &zyflow_api::ApiError) -> ClusterError {
+    if [ErrorCode::Invalid, ErrorCode::Denied].contains(&error.code) {
+        ClusterError::Refused(error.to_string())
+    } else {
+        ClusterError::Unavailable(error.to_string())
     }
 }
 
@@ -81,14 +106,17 @@ impl Cluster for NodeCluster {
         let deadline = Instant::now() + PROPOSE_TIMEOUT;
         let _timed = Metrics::time_command(&command.body);
         let span = Proposal::begin(&command.body, Parent::default());
-        let outcome = match &self.owner {
-            Some(owner) => {
-                self.rights.propose_as_signed(owner, &command, deadline).await.map_err(|error| error.to_string())
-            }
-            None => self.consensus.propose(command, deadline).await.map_err(|error| error.to_string()),
+        let outcome = if let Some(owner) = &self.owner {
+            self.rights.propose_as_signed(owner, &command, deadline).await
+        } else {
+            let body = self.rights.redact_edit(command.body).map_err(|error| cluster_error(&error))?;
+            self.consensus
+                .propose(Command { body, ..command }, deadline)
+                .await
+                .map_err(|error| crate::api_error::propose_error(&error))
         };
         span.end(outcome.as_ref().ok());
-        outcome.map_err(ClusterError::Unavailable)
+        outcome.map_err(|error| cluster_error(&error))
     }
 
     async fn propose_saved(
@@ -116,8 +144,7 @@ impl Cluster for NodeCluster {
 
     fn project(&self, name: &str) -> Result<Option<(RecordId, Project)>, ClusterError> {
         let view = self.tables()?.view(None).map_err(read_error)?;
-        let found = view.project_named(name).map_err(read_error)?;
-        *self.project.lock() = found.as_ref().map(|(id, _)| *id);
+        let found = self.find_project(&view, name).map_err(read_error)?;
         Ok(found.and_then(|(id, stored)| match &stored.record {
             Some(Record::Project(project)) => Some((id, project.clone())),
             _ => None,
@@ -131,6 +158,12 @@ impl Cluster for NodeCluster {
 
     fn document(&self, change: RecordId, at: Option<Revision>) -> Result<Option<ClusterDocument>, ClusterError> {
         let view = self.tables()?.view(at).map_err(read_error)?;
+        // The files of a deleted project must not look deleted, or the checkout would remove them.
+        if let (None, Some(project)) = (at, *self.project.lock())
+            && view.get(project).map_err(read_error)?.is_none_or(|project| project.record.is_none())
+        {
+            return Err(ClusterError::Refused(zyflow_checkout::PROJECT_DELETED.to_owned()));
+        }
         let deleted = ClusterDocument { revision: view.revision(), deleted: true, blocks: Vec::new() };
         let Some(stored) = view.get(change).map_err(read_error)? else {
             // A change of before the horizon that isn't known any more was deleted before the horizon, unless a restore undid it.
@@ -180,19 +213,24 @@ impl Cluster for NodeCluster {
         {
             return Ok(is_git);
         }
-        let Some((id, stored)) = view.project_named(project).map_err(read_error)? else { return Ok(false) };
+        let Some((id, stored)) = self.find_project(&view, project).map_err(read_error)? else { return Ok(false) };
         Ok(cached.insert((id, stored.version, Settings::read(&view, id).map_err(read_error)?.git_workflow)).2)
     }
 
     async fn git(&self, request: v1::GitRequest, author: &str) -> Result<v1::GitResponse, ClusterError> {
-        Box::pin(super::git::run(&self.rights, self.owner.as_ref(), author, request)).await.map_err(|error| {
-            let is_refusal = [ErrorCode::Invalid, ErrorCode::Denied].contains(&error.code);
-            if is_refusal {
-                ClusterError::Refused(error.to_string())
-            } else {
-                ClusterError::Unavailable(error.to_string())
-            }
-        })
+        let request = v1::GitRequest { project_id: self.project.lock().map(RecordId::to_u64), ..request };
+        Box::pin(super::git::run(&self.rights, self.owner.as_ref(), author, request))
+            .await
+            .map_err(|error| cluster_error(&error))
+    }
+
+    fn original_files(&self, project: RecordId) -> Result<Option<Vec<String>>, ClusterError> {
+        Ok(self
+            .tables()?
+            .view(None)
+            .and_then(|view| Settings::read(&view, project))
+            .map_err(read_error)?
+            .original_files)
     }
 
     fn level(&self) -> Level {

@@ -33,12 +33,18 @@ pub(crate) async fn run(
 ) -> Result<v1::GitResponse, ApiError> {
     let operation =
         request.operation.ok_or_else(|| ApiError::new(ErrorCode::Invalid, "the request has no known operation"))?;
-    let (operation, deadline) = (std::sync::Arc::new(operation), Instant::now() + TIMEOUT);
+    let (operation, deadline) = (std::sync::Arc::new(rights.redact_git(operation)?), Instant::now() + TIMEOUT);
     let barrier = async |consistency| {
         rights.consensus().read_barrier(consistency, deadline).await.map_err(|error| read_error(&error))
     };
     barrier(Consistency::Linearizable).await?;
     let project = find(rights, asker, &request.project)?;
+    if request.project_id.is_some_and(|id| id != project.to_u64()) {
+        return Err(ApiError::new(
+            ErrorCode::Invalid,
+            format!("`{}` is now the name of another project", request.project),
+        ));
+    }
     let signature = zyflow_machine::signature::Signature::of(author);
     let mut is_outdated = false;
     loop {

@@ -35,6 +35,8 @@ pub struct Roots {
     folders: Vec<PathBuf>,
     /// Data and keys of the node.
     own: Vec<PathBuf>,
+    /// The user's home, if it is the root because none is configured.
+    home: Option<PathBuf>,
 }
 
 /// Why only an administrator may bind a folder. Each completes "the folder can't be bound with this certificate: ".
@@ -49,6 +51,9 @@ pub enum RootsError {
     /// It holds, or lies in, what only the node itself may read.
     #[error("it contains the node's own data or keys, or is inside their folder")]
     OfTheNode,
+    /// It may hold the configuration or keys of the node's user.
+    #[error("it is the home of the node's user, or one of the hidden or configuration folders there")]
+    Private,
 }
 
 impl Roots {
@@ -61,7 +66,31 @@ impl Roots {
         let authority = config.join.iter().map(|join| &join.ca_key);
         let vault = config.vault.iter().map(|vault| &vault.token_file);
         let own = keys.into_iter().chain(authority).chain(vault);
-        Self { folders, own: own.filter(|path| !path.as_os_str().is_empty()).cloned().collect() }
+        let home = folders.first().filter(|_| config.checkouts.roots.is_none()).and_then(|home| follow(home));
+        Self { folders, own: own.filter(|path| !path.as_os_str().is_empty()).cloned().collect(), home }
+    }
+
+    /// Whether a canonical path is under the implicit root.
+    #[must_use]
+    pub fn is_in_home(&self, folder: &Path) -> bool {
+        self.home.as_ref().is_some_and(|home| folder.starts_with(home))
+    }
+
+    /// The folders of the home that hold configuration and keys. They may be links into a repository of dotfiles.
+    fn private(&self) -> Vec<PathBuf> {
+        let Some(home) = &self.home else { return Vec::new() };
+        let entries = std::fs::read_dir(home).into_iter().flatten().flatten();
+        let hidden =
+            entries.filter(|entry| entry.file_name().as_encoded_bytes().starts_with(b".")).map(|entry| entry.path());
+        let named = ["XDG_CONFIG_HOME", "XDG_DATA_HOME", "XDG_STATE_HOME"]
+            .into_iter()
+            .filter_map(std::env::var_os)
+            .map(PathBuf::from);
+        hidden
+            .chain(named)
+            .chain([".config", "Library"].map(|name| home.join(name)))
+            .filter_map(|path| follow(&path))
+            .collect()
     }
 
     /// Whether every certificate may bind the folder that an absolute path leads to. The path needn't exist: who may not bind it isn't told
@@ -83,7 +112,12 @@ impl Roots {
         }
         let mut own = self.own.iter().filter_map(|own| follow(&std::path::absolute(own).ok()?));
         let is_of_the_node = own.any(|own| own.starts_with(&folder) || folder.starts_with(&own));
-        if is_of_the_node { Err(RootsError::OfTheNode) } else { Ok(()) }
+        if is_of_the_node {
+            return Err(RootsError::OfTheNode);
+        }
+        let is_private =
+            self.private().iter().any(|private| private.starts_with(&folder) || folder.starts_with(private));
+        if is_private { Err(RootsError::Private) } else { Ok(()) }
     }
 }
 

@@ -32,6 +32,14 @@ pub struct Oidc {
     pub client_id: String,
     /// The file with the client's secret, mode 0600.
     pub client_secret_file: Option<PathBuf>,
+    /// How the secret is sent, if the provider's metadata misleads.
+    pub client_auth: Option<zyflow_web::ClientAuth>,
+    /// Another client, for `zyflow login`.
+    pub device_client_id: Option<String>,
+    /// The file with that client's secret.
+    pub device_client_secret_file: Option<PathBuf>,
+    /// Whether the claim `hd` must be `domain`. By default, only at Google.
+    pub require_hd: Option<bool>,
     /// The claim that names a person.
     #[serde(default = "Oidc::claim")]
     pub claim: String,
@@ -47,8 +55,9 @@ impl Oidc {
 
 impl Console {
     pub(super) fn files(&mut self) -> impl Iterator<Item = &mut PathBuf> {
-        let secret = self.oidc.as_mut().and_then(|oidc| oidc.client_secret_file.as_mut());
-        [self.cert.as_mut(), self.key.as_mut(), secret].into_iter().flatten()
+        let secrets =
+            self.oidc.iter_mut().flat_map(|oidc| [&mut oidc.client_secret_file, &mut oidc.device_client_secret_file]);
+        [&mut self.cert, &mut self.key].into_iter().chain(secrets).flatten()
     }
 
     pub(super) fn check(&self) -> Result<(), (&'static str, String)> {
@@ -72,7 +81,10 @@ impl Console {
         }
         let Some(oidc) = &self.oidc else { return Ok(()) };
         private_url(&oidc.issuer).map_err(|reason| ("console.oidc.issuer", reason))?;
-        if oidc.claim == "email" && oidc.domain.is_none() {
+        if oidc.device_client_secret_file.is_some() && oidc.device_client_id.is_none() {
+            return Err(("console.oidc.device_client_id", "name the client that the secret belongs to".to_owned()));
+        }
+        if (oidc.claim == "email" || oidc.require_hd == Some(true)) && oidc.domain.is_none() {
             return Err((
                 "console.oidc.domain",
                 "name the domain of your users' email addresses, such as example.com".to_owned(),

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Instant, SystemTime};
 
 use tokio::runtime::Handle as Runtime;
 use tokio::sync::watch;
@@ -13,7 +13,6 @@ use zyflow_api::v1::upgrade_request::Action;
 use zyflow_api::v1::{self, ErrorCode, NodeRole};
 use zyflow_checkout::beneath::Root;
 use zyflow_checkout::{CheckoutStatus, Handle};
-use zyflow_crypto::holder::identity_of_person;
 use zyflow_crypto::{Lineage, Validity};
 use zyflow_machine::forget::Texts;
 use zyflow_machine::id::{RecordId, Revision};
@@ -31,20 +30,17 @@ use crate::auth::commands::name_of;
 use crate::auth::{Asker, Looked, Rights, Scope, asker};
 use crate::checkouts::{self, Checkouts, Reach};
 use crate::config::Config;
-use crate::grpc::join::{ids_used, joining_error, renewed};
+use crate::grpc::invitations::Invitations;
+use crate::grpc::join::renewed;
 use crate::grpc::members::{Members, deadline};
 use crate::grpc::{keys, upgrade};
 use crate::jobs::forget::{self, Has};
 use crate::jobs::upgrade::Upgrade;
-use crate::pki::data_keys::Keys;
-use crate::pki::join_tokens::{Joining, Waiting};
+use crate::pki::data_keys::{Keys, VaultHealth};
 use crate::transport::breaker::Breaker;
 
 /// The largest id that a record can have: 63 bits.
 const RECORD_ID_MAX: u64 = u64::MAX >> 1;
-
-/// How long a join token is good where nobody says.
-const JOIN_TTL_DEFAULT: Duration = Duration::from_hours(1);
 
 /// What doesn't change while the node runs.
 pub struct About {
@@ -58,8 +54,10 @@ pub struct About {
     pub started: Instant,
     /// Where blocking work may wait.
     pub runtime: Runtime,
-    /// The tokens of nodes that join, where this node has the CA's key.
-    pub joining: Option<Arc<Joining>>,
+    /// Admits users and nodes.
+    pub invitations: Invitations,
+    /// The last check of the vault.
+    pub vault: watch::Receiver<VaultHealth>,
     /// The data keys.
     pub keys: Arc<Keys>,
     /// The cluster's level.
@@ -99,7 +97,10 @@ impl AdminService {
         if let Sight::Some(projects) = self.rights.look(&asker(request)?)?.sight()? {
             let view = self.rights.view()?;
             let names = projects.iter().map(|project| name_of(&view, *project)).collect::<Result<Vec<_>, _>>()?;
-            all.retain(|(binding, _)| names.iter().flatten().any(|name| *name == binding.project));
+            all.retain(|(binding, _)| match binding.terms.project_id {
+                Some(id) => projects.contains(&id),
+                None => names.iter().flatten().any(|name| *name == binding.project),
+            });
         }
         Ok(all)
     }
@@ -119,6 +120,7 @@ impl AdminService {
     async fn require_in(&self, asker: &Asker, project: &str, role: Role, what: &str) -> Result<Looked, ApiError> {
         let enough = |looked: &Looked| {
             let found = self.rights.view()?.project_named(project).map_err(|error| tables_error(&error))?;
+            let found = found.filter(|(id, _)| looked.allowed.role(*id).is_some());
             let scope = found.map_or(Scope::CLUSTER, |(id, _)| Scope { id, name: Some(project) });
             looked.require(scope, role, what)
         };
@@ -169,57 +171,6 @@ impl AdminService {
         let done = self.about.runtime.spawn_blocking(work).await;
         let done = done.map_err(|error| ApiError::new(ErrorCode::NodeFailed, error.to_string()))?;
         Ok(done.map_err(|error| tables_error(&error))?)
-    }
-
-    /// A token for the first id that no member has or had, as far as everything that was acknowledged goes.
-    async fn join_token(&self, request: v1::CreateJoinTokenRequest) -> Result<v1::CreateJoinTokenResponse, ApiError> {
-        if !request.person.is_empty() {
-            return self.invitation(request).await;
-        }
-        let role = match request.role() {
-            v1::JoinRole::Learner => zyflow_crypto::Role::Learner,
-            v1::JoinRole::Voter => zyflow_crypto::Role::Voter,
-            v1::JoinRole::Unspecified => {
-                return Err(ApiError::new(ErrorCode::Invalid, "a token needs a role: learner or voter"));
-            }
-        };
-        let joining = self.joining()?;
-        let ids = ids_used(&self.consensus, deadline(None)).await?;
-        let ttl = request.ttl_ms.map_or(JOIN_TTL_DEFAULT, Duration::from_millis);
-        let made = self.about.runtime.spawn_blocking(move || joining.make(role, &ids, ttl)).await;
-        let made = made.map_err(|error| ApiError::new(ErrorCode::NodeFailed, error.to_string()))?;
-        let (token, expires_ms) = made.map_err(|error| joining_error(&error))?;
-        Ok(v1::CreateJoinTokenResponse { token: token.to_string(), node_id: token.node_id, expires_ms })
-    }
-
-    fn joining(&self) -> Result<Arc<Joining>, ApiError> {
-        self.about.joining.clone().ok_or_else(|| {
-            let message = format!(
-                "node {} doesn't have the CA's key, which this needs: use the node that has the section [join] in its configuration",
-                self.about.config.node.id
-            );
-            ApiError::new(ErrorCode::Precondition, message)
-        })
-    }
-
-    /// A link for a person who wasn't removed.
-    async fn invitation(&self, request: v1::CreateJoinTokenRequest) -> Result<v1::CreateJoinTokenResponse, ApiError> {
-        let (joining, name) = (self.joining()?, request.person);
-        if identity_of_person(&self.about.config.node.cluster, &name).is_none() {
-            let message = format!("invalid name `{name}`: use letters, digits and . _ -, with a letter or digit first");
-            return Err(ApiError::new(ErrorCode::Invalid, message));
-        }
-        let known =
-            self.tables.view(None).and_then(|view| view.principal(&name)).map_err(|error| tables_error(&error))?;
-        if known.is_some_and(|(_, principal)| principal.is_removed) {
-            let message = format!("{name} was removed from the cluster, which can't be undone: choose another name");
-            return Err(ApiError::new(ErrorCode::Denied, message));
-        }
-        let ttl = request.ttl_ms.map_or(JOIN_TTL_DEFAULT, Duration::from_millis);
-        let made = self.about.runtime.spawn_blocking(move || joining.invite(&name, ttl)).await;
-        let made = made.map_err(|error| ApiError::new(ErrorCode::NodeFailed, error.to_string()))?;
-        let (link, expires_ms) = made.map_err(|error| joining_error(&error))?;
-        Ok(v1::CreateJoinTokenResponse { token: link.to_string(), node_id: 0, expires_ms })
     }
 
     async fn handle(&self, path: &str) -> Result<Handle, Status> {
@@ -280,6 +231,9 @@ impl Admin for AdminService {
             uptime_ms: time::millis(self.about.started.elapsed()),
             certificate: Some(certificate(*self.about.validity.borrow())),
             breakers: self.breakers(),
+            write_obstacle: status.write_obstacle,
+            vault_problem: self.about.vault.borrow().problem.clone(),
+            signs: Some(config.join.is_some()),
         }))
     }
 
@@ -345,6 +299,10 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::PromoteMemberRequest>,
     ) -> Result<Response<v1::PromoteMemberResponse>, Status> {
+        self.rights.settle().await;
+        if !self.about.invitations.may_promote_itself(&asker(&request)?, request.get_ref().node_id)? {
+            self.require_admin(&request, "make a node a voter").await?;
+        }
         let revision = self.members.promote(request.into_inner()).await?;
         Ok(Response::new(v1::PromoteMemberResponse { revision }))
     }
@@ -385,7 +343,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::CreateJoinTokenRequest>,
     ) -> Result<Response<v1::CreateJoinTokenResponse>, Status> {
-        let made = self.join_token(request.into_inner()).await?;
+        let made = Box::pin(self.about.invitations.create(&asker(&request)?, request.get_ref())).await?;
         tracing::info!(node = made.node_id, "a join token was made");
         Ok(Response::new(made))
     }
@@ -394,16 +352,7 @@ impl Admin for AdminService {
         &self,
         request: Request<v1::ApproveJoinRequest>,
     ) -> Result<Response<v1::ApproveJoinResponse>, Status> {
-        let (joining, name) = (self.joining()?, request.into_inner().name);
-        let approving = self.about.runtime.spawn_blocking(move || {
-            if !name.is_empty() {
-                joining.approve(&name)?;
-            }
-            joining.waiting()
-        });
-        let waiting = approving.await.map_err(|error| ApiError::new(ErrorCode::NodeFailed, error.to_string()))?;
-        let waiting = waiting.map_err(|error| joining_error(&error))?.into_iter();
-        let waiting = waiting.map(|Waiting { name, key }| v1::approve_join_response::Waiting { name, key }).collect();
+        let waiting = Box::pin(self.about.invitations.approve(&asker(&request)?, &request.get_ref().name)).await?;
         Ok(Response::new(v1::ApproveJoinResponse { waiting }))
     }
 
@@ -412,9 +361,10 @@ impl Admin for AdminService {
         request: Request<v1::RenewCertificateRequest>,
     ) -> Result<Response<v1::RenewCertificateResponse>, Status> {
         let v1::RenewCertificateRequest { certificate, request } = request.into_inner();
-        let (joining, consensus) = (self.joining()?, self.consensus.clone());
+        let (issuer, accounts) =
+            (Arc::clone(self.about.invitations.issuer()?), self.about.invitations.accounts.clone());
         let renewing =
-            self.about.runtime.spawn_blocking(move || renewed(&joining, &consensus, &certificate, &request)).await;
+            self.about.runtime.spawn_blocking(move || renewed(&issuer, &accounts, &certificate, &request)).await;
         let certificate = renewing.map_err(|error| ApiError::new(ErrorCode::NodeFailed, error.to_string()))??;
         Ok(Response::new(v1::RenewCertificateResponse { certificate }))
     }
@@ -546,6 +496,13 @@ impl Admin for AdminService {
         }
         let owner = Asker::clone(&looked.asker);
         let added = checkouts::add(&self.checkouts, path, &request.project, reach, wishes, owner).await;
+        if let Err(CheckoutsError::Bound { project, .. }) = &added
+            && self.require_in(&asker, project, Role::Reader, "see it").await.is_err()
+        {
+            return Err(
+                ApiError::new(ErrorCode::Exists, format!("{} overlaps another checkout", path.display())).into()
+            );
+        }
         let root = added.map_err(|error| Self::checkout_error(&error))?;
         let all = self.checkouts.all().await;
         let added = all.iter().find(|(binding, _)| binding.root == root);
@@ -622,7 +579,7 @@ mod tests {
         let adds = |role, node_id: Option<u64>| {
             let identity = Identity { cluster: "team".to_owned(), role, node_id: 4 };
             let member = node_id.map(|node_id| Member { node_id, ..Member::default() });
-            let asker = Asker::of(&Holder { identity, name: "somebody".to_owned() }, true);
+            let asker = Asker::of(&Holder { identity, name: "somebody".to_owned(), key: [0; 32] }, true);
             adds_itself(&asker, &AddLearnerRequest { member, timeout_ms: None })
         };
         for role in Certificate::ALL {

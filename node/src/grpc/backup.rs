@@ -4,6 +4,7 @@
 //! it has can't be believed.
 
 use std::io::{self, Write};
+use std::path::PathBuf;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,10 +19,12 @@ use tracing::{info, warn};
 use zyflow_api::ApiError;
 use zyflow_api::v1::backup_server::Backup;
 use zyflow_api::v1::read_backup_response::{Begun, Item};
+use zyflow_api::v1::{ConfirmBackupRequest, ConfirmBackupResponse};
 use zyflow_api::v1::{ErrorCode, ReadBackupRequest, ReadBackupResponse};
 use zyflow_crypto::{KeyRing, Lineage};
 use zyflow_machine::id::Revision;
 use zyflow_raft::{Consensus, Consistency, ReadError};
+use zyflow_stdx::atomic_file;
 use zyflow_stdx::error_chain;
 use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::backup::{After, BackupError, BegunBackup, OBJECT_BYTES, Sealing};
@@ -73,13 +76,25 @@ pub struct About {
     pub cluster: String,
     /// This node.
     pub node: u64,
+    /// Holds the time of the last confirmed backup, in seconds since 1970.
+    pub record: PathBuf,
 }
 
 impl About {
     /// That of the node with this configuration.
     #[must_use]
     pub fn new(config: &Config, lineage: Lineage) -> Self {
-        Self { lineage, cluster: config.node.cluster.clone(), node: config.node.id }
+        Self {
+            lineage,
+            cluster: config.node.cluster.clone(),
+            node: config.node.id,
+            record: config.node.data.join("last-backup"),
+        }
+    }
+
+    /// When a backup from this node was last confirmed, in seconds since 1970.
+    pub(crate) fn last_backup(&self) -> Option<u64> {
+        std::fs::read_to_string(&self.record).ok()?.parse().ok()
     }
 }
 
@@ -128,6 +143,17 @@ impl BackupService {
 #[tonic::async_trait]
 impl Backup for BackupService {
     type ReadBackupStream = Pin<Box<dyn Stream<Item = Answer> + Send>>;
+
+    async fn confirm_backup(
+        &self,
+        _: Request<ConfirmBackupRequest>,
+    ) -> Result<Response<ConfirmBackupResponse>, Status> {
+        let (record, now) = (self.about.record.clone(), (wall_clock_ms() / 1_000).to_string());
+        let written = tokio::task::spawn_blocking(move || atomic_file::replace(&record, now.as_bytes())).await;
+        let failed = |error| ApiError::new(ErrorCode::Precondition, format!("cannot record the backup: {error}"));
+        written.map_err(Into::into).flatten().map_err(failed)?;
+        Ok(Response::new(ConfirmBackupResponse {}))
+    }
 
     async fn read_backup(
         &self,

@@ -19,17 +19,22 @@ use tracing::{error, info, warn};
 use zyflow_api::ApiError;
 use zyflow_api::v1::join_server::{Join, JoinServer};
 use zyflow_api::v1::{self, ErrorCode};
-use zyflow_crypto::join::AuthorityError;
+use zyflow_crypto::holder::identity_of_person;
+use zyflow_crypto::join::{AuthorityError, Request as SigningRequest};
 use zyflow_crypto::tls::HANDSHAKE_DEADLINE;
-use zyflow_crypto::{Acceptor, Holder, Lineage, key_text};
+use zyflow_crypto::{Acceptor, Holder, Identity, Lineage, Role, key_text};
+use zyflow_machine::record::{Credential, Grant};
 use zyflow_raft::{Consensus, Consistency};
 use zyflow_stdx::error_chain;
 
 use crate::api_error::read_error;
+use crate::auth::accounts::{Accounts, Update};
+use crate::auth::{denied, revoked};
 use crate::config::Config;
+use crate::grpc::invitations::{check_invitable, now};
 use crate::grpc::members::Members;
 use crate::pki::data_keys::Keys;
-use crate::pki::join_tokens::{Joining, JoiningError};
+use crate::pki::{credentials, issuer::Issuer};
 use crate::transport::stream::{ApiStream, next_connection};
 
 /// Handshakes and calls at one time: a person lets in one machine after the other.
@@ -63,21 +68,16 @@ const BARRIER_TIMEOUT: Duration = Duration::from_secs(5);
 /// Largest request: a certificate request has half a KiB.
 const REQUEST_BYTES_MAX: usize = 8 << 10;
 
+/// The longest host name that Linux allows.
+const MACHINE_CHARS_MAX: usize = 64;
+
 /// A connection holds its turn until it is gone.
 type JoinStream = ApiStream<Arc<OwnedSemaphorePermit>>;
 
-/// What comes of a token or a link.
-enum Exchanged {
-    /// All in PEM, and the text of a data key file, which people don't get.
-    For { certificate: String, authorities: String, data_key: String },
-    /// An administrator has to let this key in.
-    Waits(String),
-}
-
 /// The service.
 pub struct JoinService {
-    joining: Arc<Joining>,
-    consensus: Consensus,
+    issuer: Arc<Issuer>,
+    accounts: Accounts,
     members: Members,
     config: Config,
     lineage: Lineage,
@@ -90,15 +90,15 @@ impl JoinService {
     /// Answers for this node; works on files where `files` says.
     #[must_use]
     pub fn new(
-        joining: Arc<Joining>,
-        consensus: Consensus,
+        issuer: Arc<Issuer>,
+        accounts: Accounts,
         (config, lineage): (&Config, Lineage),
         keys: Arc<Keys>,
         files: Handle,
     ) -> Self {
-        let members = Members::new(config, consensus.clone());
+        let members = Members::new(config, accounts.rights.consensus().clone());
         let patience = Patience::default();
-        Self { joining, consensus, members, config: config.clone(), lineage, keys, files, patience }
+        Self { issuer, accounts, members, config: config.clone(), lineage, keys, files, patience }
     }
 
     /// With other patience than usual.
@@ -107,48 +107,72 @@ impl JoinService {
         Self { patience, ..self }
     }
 
-    /// The certificate for a request, all CAs and the data key.
-    async fn exchange(&self, request: v1::RedeemRequest) -> Result<Exchanged, ApiError> {
-        let v1::RedeemRequest { node_id, secret, request, name } = request;
-        if !name.is_empty() {
-            return self.admit(name, secret, request).await;
+    /// Exchanges an invitation or a node token for a certificate.
+    async fn exchange(&self, request: v1::RedeemRequest) -> Result<v1::RedeemResponse, ApiError> {
+        let signing = SigningRequest::parse(&request.request).map_err(|error| told(&error))?;
+        let (key, cluster) = (hex::encode(signing.key_hash()), self.config.node.cluster.clone());
+        let person = identity_of_person(&cluster, &request.name);
+        let name = if person.is_some() { request.name.clone() } else { format!("node-{}", request.node_id) };
+        let credential = Box::pin(self.bind(&name, &key, &request)).await?;
+        if !credential.is_approved {
+            return Ok(v1::RedeemResponse { waits: credentials::short(&key), cluster, ..Default::default() });
         }
-        let (joining, shown) = (Arc::clone(&self.joining), secret.clone());
-        let is_unused = self.on_files(move || joining.is_unused(node_id, &shown).map_err(|error| told(&error))).await?;
-        // Only whoever has the secret makes this node ask the others. They aren't needed to answer the same key again.
-        let ids =
-            if is_unused { Some(ids_used(&self.consensus, Instant::now() + BARRIER_TIMEOUT).await?) } else { None };
-        let (joining, ca, data_key) = (Arc::clone(&self.joining), self.config.tls.ca.clone(), self.keys.active());
-        let redeemed = self.on_files(move || {
-            let certificate = match joining.redeem(node_id, &secret, &request, ids.as_ref()) {
-                Err(JoiningError::Waits(key)) => return Ok(Exchanged::Waits(key)),
-                redeemed => redeemed.map_err(|error| told(&error))?,
-            };
-            let unreadable = |what: &str, error: &dyn std::error::Error| {
-                warn!(error = %error_chain(error), what, "cannot respond to a joining node");
-                ApiError::new(ErrorCode::Precondition, format!("this node can't read its {what}: see its log"))
-            };
-            let authorities = std::fs::read_to_string(ca).map_err(|error| unreadable("CA certificates", &error))?;
-            Ok(Exchanged::For { certificate, authorities, data_key: key_text(&data_key).to_string() })
-        });
-        redeemed.await
+        let role = if credential.grant == Grant::Learner { Role::Learner } else { Role::Voter };
+        let node = Identity { cluster: cluster.clone(), role, node_id: request.node_id };
+        let (lineage, members) = (self.lineage.to_string(), self.members.all());
+        let mut response = v1::RedeemResponse { cluster, lineage, members, ..Default::default() };
+        let (issuer, data_key) = (Arc::clone(&self.issuer), self.keys.active());
+        let issue = move || -> Result<_, Box<dyn std::error::Error>> {
+            response.authorities = std::fs::read_to_string(&issuer.ca)?;
+            if let Some(person) = person {
+                response.certificate = issuer.authority()?.certify_person(signing, &person, &name)?;
+            } else {
+                response.certificate = issuer.authority()?.certify(signing, &node)?;
+                response.data_key = key_text(&data_key).to_string();
+            }
+            if matches!(credential.grant, Grant::Voter { signs: true, .. }) {
+                (response.ca_key, response.approve) =
+                    (std::fs::read_to_string(&issuer.config.ca_key)?, issuer.config.approve);
+            }
+            info!(name, "a certificate was issued");
+            Ok(response)
+        };
+        self.on_files(move || issue().map_err(|error| internal(&*error))).await
     }
 
-    /// The certificate for a person's link, and all CAs. People get no data key.
-    async fn admit(&self, name: String, secret: Vec<u8>, request: Vec<u8>) -> Result<Exchanged, ApiError> {
-        let (joining, ca) = (Arc::clone(&self.joining), self.config.tls.ca.clone());
-        let admitted = self.on_files(move || {
-            let certificate = match joining.redeem_invitation(&name, &secret, &request) {
-                Err(JoiningError::Waits(key)) => return Ok(Exchanged::Waits(key)),
-                redeemed => redeemed.map_err(|error| told(&error))?,
-            };
-            let authorities = std::fs::read_to_string(ca).map_err(|error| {
-                warn!(error = %error_chain(&error), "the CA certificates can't be read");
-                ApiError::new(ErrorCode::Precondition, "this node can't read its CA certificates: see its log")
-            })?;
-            Ok(Exchanged::For { certificate, authorities, data_key: String::new() })
-        });
-        admitted.await
+    /// Binds the credential to `key` before anything is signed, so that no other key can redeem it.
+    async fn bind(&self, name: &str, key: &str, request: &v1::RedeemRequest) -> Result<Credential, ApiError> {
+        let (rights, node) = (&self.accounts.rights, credentials::node_id(name));
+        // A repeated request needs no quorum, so this may fail.
+        let members = match node {
+            Some(_) => ids_used(rights.consensus(), Instant::now() + BARRIER_TIMEOUT).await,
+            None => Ok(BTreeSet::new()),
+        };
+        let plan = || {
+            let mut account = self.accounts.get(name)?;
+            let credential = credentials::redeemable(&mut account, &request.secret, key, now())?;
+            check_invitable(self.accounts.principal(name)?.as_ref())?;
+            if !credential.is_approved && rights.is_removed(&credential.issuer) {
+                return Err(denied(format!(
+                    "{}, who created this link or token, was removed: ask for a new one",
+                    credential.issuer
+                )));
+            }
+            if let Some(node) = node.filter(|_| credential.key.is_none())
+                && members.clone()?.contains(&node)
+            {
+                let message =
+                    format!("node {node} is or was a member already: create a new token with `zyflow cluster token`");
+                return Err(ApiError::new(ErrorCode::Exists, message));
+            }
+            if credential.key.replace(key.to_owned()).is_none() {
+                credential.machine =
+                    request.machine.chars().filter(|letter| !letter.is_control()).take(MACHINE_CHARS_MAX).collect();
+            }
+            credential.is_approved |= !self.issuer.config.approve;
+            Ok(Update { result: credential.clone(), account, rights: None })
+        };
+        self.accounts.update(name, plan).await
     }
 
     async fn on_files<T: Send + 'static>(
@@ -168,105 +192,62 @@ pub(crate) async fn ids_used(consensus: &Consensus, deadline: Instant) -> Result
     Ok(status.voters.into_keys().chain(status.learners.into_keys()).chain(status.removed).collect())
 }
 
-/// What somebody without a certificate is told: what concerns this node's files and keys stays in its log.
-fn told(error: &JoiningError) -> ApiError {
-    match error {
-        JoiningError::Unknown
-        | JoiningError::Expired(_)
-        | JoiningError::Used(_)
-        | JoiningError::InvitationUsed(_)
-        | JoiningError::InvitationExpired(_)
-        | JoiningError::Taken(_)
-        | JoiningError::TooMany
-        | JoiningError::Waits(_)
-        | JoiningError::NobodyWaits(_)
-        | JoiningError::Authority(AuthorityError::Request(_)) => joining_error(error),
-        JoiningError::Authority(_) | JoiningError::Random(_) | JoiningError::File { .. } => {
-            warn!(error = %error_chain(error), "cannot respond to a joining node");
-            ApiError::new(ErrorCode::Precondition, "this node can't take the token now: see its log")
-        }
+/// The error for an unauthenticated caller.
+fn told(error: &AuthorityError) -> ApiError {
+    if let AuthorityError::Request(_) = error {
+        ApiError::new(ErrorCode::Precondition, error.to_string())
+    } else {
+        internal(error)
     }
 }
 
-/// What an administrator is told.
-pub(crate) fn joining_error(error: &JoiningError) -> ApiError {
-    let code = match error {
-        JoiningError::Unknown
-        | JoiningError::Expired(_)
-        | JoiningError::Used(_)
-        | JoiningError::InvitationUsed(_)
-        | JoiningError::InvitationExpired(_) => ErrorCode::Denied,
-        JoiningError::Taken(_) => ErrorCode::Exists,
-        JoiningError::TooMany => ErrorCode::Overloaded,
-        JoiningError::NobodyWaits(_) => ErrorCode::NotFound,
-        JoiningError::Waits(_) | JoiningError::Authority(_) | JoiningError::Random(_) | JoiningError::File { .. } => {
-            ErrorCode::Precondition
-        }
-    };
-    ApiError::new(code, error.to_string())
+/// Details of this node's files and keys go only to its log.
+fn internal(error: &(dyn std::error::Error + 'static)) -> ApiError {
+    warn!(error = %error_chain(error), "cannot issue a certificate");
+    ApiError::new(ErrorCode::Precondition, "this node can't issue a certificate now: see its log")
 }
 
 #[tonic::async_trait]
 impl Join for JoinService {
     async fn redeem(&self, request: Request<v1::RedeemRequest>) -> Result<Response<v1::RedeemResponse>, Status> {
-        let request = request.into_inner();
-        let node_id = request.node_id;
-        let exchanged = self.exchange(request).await.inspect_err(|error| {
-            warn!(node = node_id, %error, "a join token was refused");
-        })?;
-        let (certificate, authorities, data_key) = match exchanged {
-            Exchanged::For { certificate, authorities, data_key } => (certificate, authorities, data_key),
-            Exchanged::Waits(waits) => {
-                let cluster = self.config.node.cluster.clone();
-                return Ok(Response::new(v1::RedeemResponse { waits, cluster, ..v1::RedeemResponse::default() }));
-            }
-        };
-        info!(node = node_id, "a join token was used: a certificate was issued");
-        Ok(Response::new(v1::RedeemResponse {
-            certificate,
-            authorities,
-            data_key,
-            cluster: self.config.node.cluster.clone(),
-            lineage: self.lineage.to_string(),
-            members: self.members.all(),
-            waits: String::new(),
-        }))
+        let exchanged = self.exchange(request.into_inner()).await;
+        Ok(Response::new(exchanged.inspect_err(|error| warn!(%error, "a join token was refused"))?))
     }
 
     async fn renew(&self, request: Request<v1::RenewRequest>) -> Result<Response<v1::RenewResponse>, Status> {
         let v1::RenewRequest { certificate, request } = request.into_inner();
-        let (joining, consensus) = (Arc::clone(&self.joining), self.consensus.clone());
-        let renewing = self.on_files(move || renewed(&joining, &consensus, &certificate, &request));
+        let (issuer, accounts) = (Arc::clone(&self.issuer), self.accounts.clone());
+        let renewing = self.on_files(move || renewed(&issuer, &accounts, &certificate, &request));
         Ok(Response::new(v1::RenewResponse { certificate: renewing.await? }))
     }
 }
 
-/// The next certificate for whoever shows theirs, in PEM. Works on files.
+/// Renews a certificate, and returns it in PEM. Blocks on files.
+///
+/// It reads only this node's state: if the certificates of all nodes have expired, there is no quorum to ask.
 pub(crate) fn renewed(
-    joining: &Joining,
-    consensus: &Consensus,
+    issuer: &Issuer,
+    accounts: &Accounts,
     certificate: &[u8],
     request: &[u8],
 ) -> Result<String, ApiError> {
     let renew = || {
-        let renewal = joining.check_renewal(certificate, request).map_err(|error| told(&error))?;
-        let name = renewal.holder().name.clone();
-        if is_removed(consensus, renewal.holder()) {
-            return Err(ApiError::new(ErrorCode::Denied, format!("{name} was removed from the cluster")));
+        let authority = issuer.authority().map_err(|error| told(&error))?;
+        let renewal = authority.check_renewal(certificate, request).map_err(|error| told(&error))?;
+        let Holder { identity, name, key } = renewal.holder().clone();
+        let has_left =
+            identity.role.is_node() && accounts.rights.consensus().status().removed.contains(&identity.node_id);
+        if has_left || accounts.principal(&name)?.is_some_and(|principal| principal.is_removed) {
+            return Err(denied(format!("{name} was removed from the cluster")));
         }
-        let renewed = joining.renew(renewal).map_err(|error| told(&error))?;
+        if accounts.get(&name)?.refuses(&hex::encode(key)) {
+            return Err(revoked(&name));
+        }
+        let renewed = authority.renew(renewal).map_err(|error| told(&error))?;
         info!(name, "a certificate was renewed");
         Ok(renewed)
     };
     renew().inspect_err(|error| warn!(%error, "a certificate wasn't renewed"))
-}
-
-/// As far as this node knows: where the certificates of all nodes are over, nobody could ask the others.
-fn is_removed(consensus: &Consensus, holder: &Holder) -> bool {
-    let is_gone = holder.identity.role.is_node() && consensus.status().removed.contains(&holder.identity.node_id);
-    let known = consensus.tables().view(None).and_then(|view| view.principal(&holder.name));
-    // Tables that can't be read renew nothing.
-    is_gone || known.map_or(true, |known| known.is_some_and(|(_, principal)| principal.is_removed))
 }
 
 async fn accept(

@@ -4,11 +4,11 @@
 //! events; one that is still to come is refused, since what it means could change until then.
 
 use crate::api_error::tables_error;
+use crate::auth::allowed::Sight;
 use zyflow_api::ApiError;
 use zyflow_api::v1::{self, ErrorCode, moment};
-use zyflow_machine::id::{ClusterTime, RecordId, Revision};
-use zyflow_machine::record::{Record, RowKind};
-use zyflow_machine::view::View;
+use zyflow_machine::id::{ClusterTime, Revision};
+use zyflow_machine::record::Record;
 use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::{Tables, TablesView};
 
@@ -19,23 +19,28 @@ const SUGGESTIONS_MAX: usize = 3;
 const LIKENESS_MIN: f64 = 0.8;
 
 /// The state that a query asks for; the newest where it names no moment.
-pub(crate) fn view_at(tables: &Tables, at: Option<u64>, moment: Option<v1::Moment>) -> Result<TablesView, ApiError> {
+pub(crate) fn view_at(
+    tables: &Tables,
+    sight: &Sight,
+    at: Option<u64>,
+    moment: Option<v1::Moment>,
+) -> Result<TablesView, ApiError> {
     let at = match (at, moment) {
         (Some(_), Some(_)) => {
             return Err(ApiError::new(ErrorCode::Invalid, "`at` and `moment` exclude each other: give one of them"));
         }
         (at, None) => at.map(Revision),
-        (None, Some(moment)) => Some(revision_of(tables, moment)?),
+        (None, Some(moment)) => Some(revision_of(tables, sight, moment)?),
     };
     tables.view(at).map_err(|error| tables_error(&error))
 }
 
 /// The revision that a moment is. A number is taken as it is, also one that is still to come.
-pub(crate) fn revision_of(tables: &Tables, moment: v1::Moment) -> Result<Revision, ApiError> {
+pub(crate) fn revision_of(tables: &Tables, sight: &Sight, moment: v1::Moment) -> Result<Revision, ApiError> {
     match moment.moment {
         Some(moment::Moment::Revision(revision)) => Ok(Revision(revision)),
         Some(moment::Moment::TimeMs(time)) => at_time(tables, ClusterTime(time)),
-        Some(moment::Moment::Point(name)) => named(tables, &name),
+        Some(moment::Moment::Point(name)) => named(tables, sight, &name),
         None => {
             Err(ApiError::new(ErrorCode::Invalid, "`moment` is empty, or of a kind that this version doesn't know"))
         }
@@ -57,18 +62,16 @@ fn at_time(tables: &Tables, time: ClusterTime) -> Result<Revision, ApiError> {
     tables.revision_at(time).map_err(|error| tables_error(&error))
 }
 
-fn named(tables: &Tables, name: &str) -> Result<Revision, ApiError> {
+fn named(tables: &Tables, sight: &Sight, name: &str) -> Result<Revision, ApiError> {
     let view = tables.view(None).map_err(|error| tables_error(&error))?;
-    let found = view.find(RowKind::Point, RecordId::ROOT, name.as_bytes()).map_err(|error| tables_error(&error))?;
-    let stored = found.map(|id| view.get(id)).transpose().map_err(|error| tables_error(&error))?.flatten();
-    if let Some(Record::Point(point)) = stored.as_ref().and_then(|stored| stored.record.as_ref()) {
+    let found = view.points_among(sight.projects().map(AsRef::as_ref)).map_err(|error| tables_error(&error))?;
+    let points = found
+        .iter()
+        .filter_map(|(_, stored)| if let Some(Record::Point(point)) = &stored.record { Some(point) } else { None });
+    if let Some(point) = points.clone().find(|point| point.name == name) {
         return Ok(point.revision);
     }
-    let points = view.points().map_err(|error| tables_error(&error))?;
-    let names = points.iter().filter_map(|(_, stored)| match &stored.record {
-        Some(Record::Point(point)) => Some(point.name.as_str()),
-        _ => None,
-    });
+    let names = points.map(|point| point.name.as_str());
     let next = match alike(name, names).as_slice() {
         [] => "`zyflow point list` shows all".to_owned(),
         names => format!("did you mean {}? `zyflow point list` shows all", names.join(", ")),

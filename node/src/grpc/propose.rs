@@ -12,6 +12,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures::{FutureExt, Stream, TryStreamExt};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 use tracing::debug;
@@ -31,7 +32,6 @@ use zyflow_storage::tables::{Tables, TablesError};
 
 use crate::api_error::{propose_error, read_error, tables_error};
 use crate::auth::{Asker, Looked, Rights, Scope as Place, asker};
-use crate::jobs::upgrade::Upgrade;
 use crate::telemetry::metrics::{Metrics, outcome_label};
 use crate::telemetry::traces::{Parent, Proposal};
 
@@ -56,19 +56,15 @@ pub struct ProposeService {
     rights: Rights,
     /// The span of the caller that is being served.
     parent: Parent,
-    upgrade: Option<Arc<Upgrade>>,
+    /// When sessions are closed next.
+    closing: Arc<Mutex<Instant>>,
 }
 
 impl ProposeService {
     /// Proposes what `rights` allow.
     #[must_use]
     pub fn new(rights: Rights) -> Self {
-        Self { rights, parent: Parent::default(), upgrade: None }
-    }
-
-    /// Lets the first project of a new cluster wait for the level that gives it the current default settings.
-    pub(crate) fn with_upgrade(self, upgrade: Upgrade) -> Self {
-        Self { upgrade: Some(Arc::new(upgrade)), ..self }
+        Self { rights, parent: Parent::default(), closing: Arc::new(Mutex::new(Instant::now())) }
     }
 
     fn for_caller<T>(&self, request: &Request<T>) -> Self {
@@ -113,9 +109,19 @@ impl ProposeService {
         }
     }
 
+    /// Sessions that end at about the same time are closed together, so that they share a log entry and its sync.
+    fn closing_time(&self, earliest: Instant) -> Instant {
+        let latest = earliest + earliest.saturating_duration_since(Instant::now()) / ASKED_AGAIN;
+        let mut next = self.closing.lock();
+        if !(earliest..=latest).contains(&next) {
+            *next = latest;
+        }
+        *next
+    }
+
     /// Closes a session once nobody asks again for the answer to its last command. Where this can't be, it expires by itself.
     async fn close(self, sender: Arc<Asker>, last: Last) {
-        tokio::time::sleep_until(last.until).await;
+        tokio::time::sleep_until(self.closing_time(last.until)).await;
         let RequestId { session, seq } = last.request;
         let request = Some(RequestId { session, seq: seq + 1 });
         let command = Command { request, author: last.author, body: Body::CloseSession, extension: None };
@@ -138,9 +144,6 @@ impl ProposeService {
     async fn propose(&self, sender: &Asker, command: &Command, patience: Duration) -> Result<Outcome, ApiError> {
         let _timed = Metrics::time_command(&command.body);
         let deadline = Instant::now() + patience;
-        if let (Body::CreateProject { .. }, Some(upgrade)) = (&command.body, &self.upgrade) {
-            Box::pin(upgrade.wait_if_new()).await;
-        }
         if let Some((scope, to)) = rollback(&command.body) {
             let looked = self.rights.look(sender)?;
             if looked.allowed.cluster != Some(Role::Admin) {
@@ -172,11 +175,13 @@ impl ProposeService {
             .await
             .map_err(|error| read_error(&error))?;
         let (tables, allowed) = (self.rights.tables().clone(), Arc::clone(&looked.allowed));
-        let is_others = move |project| allowed.role(project) < Some(Role::Admin);
+        let is_others = move |project| allowed.role(project).is_some_and(|role| role < Role::Admin);
         let found = tokio::task::spawn_blocking(move || policy_brought_back(&tables, scope, to, is_others)).await;
         let found = found.map_err(|error| ApiError::new(ErrorCode::NodeFailed, error.to_string()))?;
         let Some((id, name)) = found.map_err(|error| tables_error(&error))? else { return Ok(()) };
-        let what = format!("roll back to revision {to}, where project `{name}` has another policy");
+        let what = format!(
+            "roll back to revision {to}, where project `{name}` has another policy, name or patterns, or was not deleted"
+        );
         looked.require(Place { id, name: Some(&name) }, Role::Admin, &what)
     }
 }
@@ -229,21 +234,21 @@ fn policy_brought_back(
         }
         Err(error) => return Err(error),
     };
-    for (id, stored) in tables.view(None)?.projects()? {
+    let now = tables.view(None)?;
+    for (id, was) in then.projects()? {
         let is_meant = matches!(scope, Scope::All) || matches!(scope, Scope::Project(project) if project == id);
-        if let Some((name, policy)) = policy_of(&stored).filter(|_| is_meant && is_others(id))
-            && let Some(was) = then.get(id)?
-            && policy_of(&was).is_some_and(|(_, was)| was != policy)
+        if let Some(was) = definition_of(&was).filter(|_| is_meant && is_others(id))
+            && now.get(id)?.as_deref().and_then(definition_of) != Some(was)
         {
-            return Ok(Some((id, name.to_owned())));
+            return Ok(Some((id, was.0.to_owned())));
         }
     }
     Ok(None)
 }
 
-fn policy_of(stored: &Stored) -> Option<(&str, &Policy)> {
+fn definition_of(stored: &Stored) -> Option<(&str, &[String], &Policy)> {
     match &stored.record {
-        Some(Record::Project(project)) => Some((&project.name, &project.policy.value)),
+        Some(Record::Project(project)) => Some((&project.name, &project.files, &project.policy.value)),
         _ => None,
     }
 }

@@ -46,6 +46,9 @@ const TASKS_MAX: usize = 20_000;
 /// Most bytes of tasks in one answer, so that it fits into a message with all that is around it.
 const TASKS_BYTES_MAX: usize = MESSAGE_BYTES_MAX - (64 << 10);
 
+/// Comments of 64 KiB that fit into one response.
+const COMMENTS_PER_PAGE: usize = 200;
+
 /// What a list adds to each task: its tag and its length.
 const TASK_HEAD_BYTES: usize = 6;
 
@@ -78,7 +81,7 @@ impl QueryService {
         barrier.map_err(|error| read_error(&error))?;
         // After the barrier: whoever was told of a change of rights finds it here.
         let looked = self.rights.look(asker)?;
-        Ok((self.reads.view_at(at, moment).await?, looked))
+        Ok((self.reads.view_at(looked.sight()?, at, moment).await?, looked))
     }
 
     pub(super) async fn clock_at(&self, view: &TablesView, is_past: bool) -> Result<ClusterTime, ApiError> {
@@ -220,14 +223,18 @@ impl Reader<'_> {
             Q::Comments(query) => {
                 let task = self.live(record_id("task", query.task)?, RowKind::Block, "task")?.0;
                 let found = self.view.comments(task).map_err(|error| tables_error(&error))?;
-                A::Comments(v1::CommentList { comments: found.iter().filter_map(comment).collect() })
+                let (skip, take) = query
+                    .skip
+                    .map_or((0, usize::MAX), |skip| (usize::try_from(skip).unwrap_or(usize::MAX), COMMENTS_PER_PAGE));
+                let comments = found.iter().skip(skip).take(take).filter_map(comment).collect();
+                A::Comments(v1::CommentList { comments, more: skip.saturating_add(take) < found.len() })
             }
             Q::Points(_) => {
-                let found = self.view.points().map_err(|error| tables_error(&error))?;
-                let has_all = *self.sight == Sight::All;
-                // What a point is for may be the business of any project.
-                let shown = |found| point(found).map(|point| if has_all { point } else { without_note(point) });
-                A::Points(v1::PointList { points: found.iter().filter_map(shown).collect() })
+                let found = self
+                    .view
+                    .points_among(self.sight.projects().map(AsRef::as_ref))
+                    .map_err(|error| tables_error(&error))?;
+                A::Points(v1::PointList { points: found.iter().filter_map(point).collect() })
             }
             Q::Retention(_) => A::Retention(self.view.retention().map_err(|error| tables_error(&error))?.into()),
             Q::Queue(_) => unreachable!("invariant: `respond` answers it"),
@@ -499,13 +506,6 @@ fn comment((id, stored): &Found) -> Option<v1::Comment> {
         Some(Record::Comment(comment)) => Some(v1::Comment { id: id.to_u64(), record: Some(comment.clone().into()) }),
         _ => None,
     }
-}
-
-fn without_note(mut point: v1::Point) -> v1::Point {
-    if let Some(record) = &mut point.record {
-        record.note.clear();
-    }
-    point
 }
 
 fn point((id, stored): &Found) -> Option<v1::Point> {

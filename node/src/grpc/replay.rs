@@ -19,6 +19,7 @@ use zyflow_stdx::time::wall_clock_ms;
 use zyflow_storage::tables::Tables;
 
 use crate::api_error::{read_error, tables_error};
+use crate::auth::allowed::Sight;
 use crate::auth::{Rights, asker};
 use crate::grpc::moment::revision_of;
 use crate::reads::event_filter::Filter;
@@ -84,8 +85,8 @@ impl ReplayService {
         let deadline = tokio::time::Instant::now() + BARRIER_TIMEOUT;
         let applied = self.consensus.read_barrier(Consistency::Linearizable, deadline).await;
         let applied = applied.map_err(|error| read_error(&error))?;
-        let from = request.after.map(|after| revision_of(&self.tables, after)).transpose()?;
-        let to = request.until.map(|until| revision_of(&self.tables, until)).transpose()?;
+        let from = request.after.map(|after| revision_of(&self.tables, &Sight::All, after)).transpose()?;
+        let to = request.until.map(|until| revision_of(&self.tables, &Sight::All, until)).transpose()?;
         let (from, to) = (from.unwrap_or(Revision(0)), to.unwrap_or(applied));
         if from > to {
             return Err(invalid(&format!("a replay goes forward: {from} is after {to}")));

@@ -32,7 +32,7 @@ use zyflow_api::v1::{ErrorCode, FollowRequest};
 use zyflow_api::{ApiError, MESSAGE_BYTES_MAX};
 use zyflow_crypto::Lineage;
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::record::{Role, RowKind, Settings};
+use zyflow_machine::record::{Redactions, Role, RowKind, Settings};
 use zyflow_machine::view::View;
 use zyflow_raft::Consistency;
 use zyflow_storage::tables::{Tables, TablesError, TablesView};
@@ -86,7 +86,7 @@ impl SyncService {
         let place = Arc::clone(&self.places).try_acquire_owned().map_err(|_| full())?;
         let barrier = self.rights.consensus().read_barrier(Consistency::Linearizable, Instant::now() + BARRIER_TIMEOUT);
         barrier.await.map_err(|error| read_error(&error))?;
-        let (looked, project) = self.find(&caller, &begin.project).await?;
+        let (looked, project) = self.find(&caller, &begin.project, begin.project_id).await?;
         let (tx, rx) = mpsc::channel(WAITING_MAX);
         let rights = self.rights.clone();
         let follower =
@@ -99,11 +99,15 @@ impl SyncService {
     }
 
     /// The project of that name, for whoever may read it.
-    async fn find(&self, asker: &Asker, name: &str) -> Result<(Looked, RecordId), ApiError> {
+    async fn find(&self, asker: &Asker, name: &str, id: Option<u64>) -> Result<(Looked, RecordId), ApiError> {
         let find = |looked: &Looked| {
-            let found = self.rights.view()?.project_named(name).map_err(|error| tables_error(&error))?;
-            let seen = found.filter(|(id, _)| looked.allowed.role(*id).is_some());
-            let Some((id, _)) = seen else {
+            let found = match id {
+                Some(id) => Some(zyflow_api::convert::record_id("project_id", id)?),
+                None => {
+                    self.rights.view()?.project_named(name).map_err(|error| tables_error(&error))?.map(|(id, _)| id)
+                }
+            };
+            let Some(id) = found.filter(|id| looked.allowed.role(*id).is_some()) else {
                 // The same where there is none: of what somebody may not see nothing exists.
                 let message = format!(
                     "{} can't read a project `{name}`: `zyflow project list` shows the accessible ones",
@@ -176,11 +180,14 @@ impl Follower {
     /// What the caller lacks of the state as it is now.
     async fn send_state(&mut self, tables: &Tables) -> Result<(), End> {
         let view = tables.view(None)?;
-        if view.get(self.project)?.is_none_or(|project| project.record.is_none()) {
-            let message = "the project doesn't exist any more: see `zyflow project list`";
-            return Err(End::Told(ApiError::new(ErrorCode::NotFound, message).into()));
+        if view.get(self.project)?.is_none_or(|project| project.kind != RowKind::Project || project.record.is_none()) {
+            return Err(End::Told(ApiError::new(ErrorCode::NotFound, zyflow_checkout::PROJECT_DELETED).into()));
         }
-        let is_git = Settings::read(&view, self.project)?.git_workflow;
+        let Settings { git_workflow: is_git, original_files, .. } = Settings::read(&view, self.project)?;
+        if original_files.is_some() && !self.knows_git {
+            let message = "the project's patterns have changed, and this agent can't ask for consent: upgrade zyflow, and restart the agent";
+            return Err(End::Told(ApiError::new(ErrorCode::Upgrade, message).into()));
+        }
         if is_git && !self.knows_git {
             let message = "the project uses the git workflow, which this agent is too old for: upgrade zyflow, and restart the agent";
             return Err(End::Told(ApiError::new(ErrorCode::Upgrade, message).into()));
@@ -195,6 +202,8 @@ impl Follower {
             level: tables.level().0.into(),
             undone: undone.collect(),
             is_git,
+            forgotten: tables.forgotten().max(Redactions::read(&view)?.at).min(view.revision()).0,
+            original_files: original_files.map(|globs| zyflow_api::v1::Patterns { globs }),
         };
         self.send(message(Item::Begin(begin))).await?;
         let at = view.revision();

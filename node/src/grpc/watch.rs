@@ -27,6 +27,7 @@ use zyflow_raft::{Consensus, Consistency};
 use zyflow_storage::tables::{Tables, TablesError};
 
 use crate::api_error::{read_error, tables_error};
+use crate::auth::allowed::Sight;
 use crate::auth::{Asker, Looked, Rights, asker};
 use crate::grpc::moment::{revision_of, shown};
 use crate::reads::event_filter::Filter;
@@ -77,11 +78,12 @@ impl WatchService {
         let applied = self.consensus.read_barrier(Consistency::Linearizable, deadline).await;
         let applied = applied.map_err(|error| read_error(&error))?;
         let looked = self.rights.look(asker)?;
-        let filter = Arc::new(filter.seeing(looked.sight()?));
-        let until = request.until.clone().map(|until| revision_of(&self.tables, until)).transpose()?;
+        let sight = looked.sight()?;
+        let filter = Arc::new(filter.seeing(sight.clone()));
+        let until = request.until.clone().map(|until| revision_of(&self.tables, &sight, until)).transpose()?;
         let newest = request.newest.map(|newest| usize::try_from(newest).unwrap_or(usize::MAX));
         let end = until.map_or(applied, |until| until.min(applied));
-        let sent = self.begin(request, applied, end)?;
+        let sent = self.begin(&sight, request, applied, end)?;
         let (tx, last_word) = queue;
         let now = Instant::now();
         let follower = Follower {
@@ -103,14 +105,20 @@ impl WatchService {
     }
 
     /// The revision after which a watch begins; `end` where it is the newest events up to there that are wanted.
-    fn begin(&self, request: WatchRequest, applied: Revision, end: Revision) -> Result<Revision, ApiError> {
+    fn begin(
+        &self,
+        sight: &Sight,
+        request: WatchRequest,
+        applied: Revision,
+        end: Revision,
+    ) -> Result<Revision, ApiError> {
         let sent = match (request.from, request.after, request.newest) {
             (None, None, None) => applied,
             (Some(from), None, None) => {
                 let again = u64::from(is_planted(Bug::EventRepeated));
                 self.seen(Revision(from.saturating_sub(1 + again)))?
             }
-            (None, Some(after), None) => self.seen(self.after(after)?)?,
+            (None, Some(after), None) => self.seen(self.after(sight, after)?)?,
             (None, None, Some(_)) => return Ok(end),
             (Some(_), Some(_), _) | (Some(_), _, Some(_)) | (_, Some(_), Some(_)) => {
                 let message = "`from`, `after` and `newest` exclude each other: give one of them";
@@ -131,12 +139,12 @@ impl WatchService {
     }
 
     /// The revision that a watch begins after. What is before the first event of all is the beginning: nothing of it is missing.
-    fn after(&self, after: Moment) -> Result<Revision, ApiError> {
+    fn after(&self, sight: &Sight, after: Moment) -> Result<Revision, ApiError> {
         let time = match &after.moment {
             Some(Kind::TimeMs(time)) => Some(ClusterTime(*time)),
             Some(Kind::Revision(_) | Kind::Point(_)) | None => None,
         };
-        let refused = match revision_of(&self.tables, after) {
+        let refused = match revision_of(&self.tables, sight, after) {
             Ok(revision) => return Ok(revision),
             Err(refused) => refused,
         };

@@ -2,8 +2,9 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::path::Path;
+use std::sync::Arc;
 
-use axum::Router;
 use futures::future::OptionFuture;
 use tokio::io::DuplexStream;
 use tokio::net::TcpListener;
@@ -12,8 +13,9 @@ use zyflow_api::ApiError;
 use zyflow_api::v1::{self, ErrorCode};
 use zyflow_crypto::{AccessToken, Connector, Role as Certificate, read_private_file};
 use zyflow_machine::record::Role;
-use zyflow_web::{Credential, Host, Provider, Settings, Web};
+use zyflow_web::{Credential, Host, Identity, OidcClient, Provider, Settings, Web};
 
+use crate::auth::accounts::{Accounts, Update};
 use crate::auth::{Asker, Looked, Rights};
 use crate::config::Config;
 use crate::http::port::{self, Tls};
@@ -35,13 +37,15 @@ impl Setup {
             console.cert.as_ref().zip(console.key.as_ref()).map(|(cert, key)| Tls::load(cert, key)).transpose()?;
         let mut provider = None;
         if let Some(oidc) = console.oidc.clone() {
-            let secret =
-                oidc.client_secret_file.as_deref().map(read_private_file).transpose().map_err(io::Error::other)?;
-            let client_secret = secret.map(|secret| String::from_utf8_lossy(secret.as_ref()).trim().to_owned());
             provider = Some(Provider {
                 issuer: oidc.issuer,
-                client_id: oidc.client_id,
-                client_secret,
+                client: client(oidc.client_id, oidc.client_secret_file.as_deref())?,
+                device_client: oidc
+                    .device_client_id
+                    .map(|id| client(id, oidc.device_client_secret_file.as_deref()))
+                    .transpose()?,
+                client_auth: oidc.client_auth,
+                require_hd: oidc.require_hd,
                 claim: oidc.claim,
                 domain: oidc.domain,
             });
@@ -54,13 +58,15 @@ impl Setup {
     pub(crate) async fn serve(
         self,
         host: NodeHost,
-        (http, probes): (TcpListener, Router),
+        (http, probe): (TcpListener, Arc<dyn super::Probe>),
         own: Option<TcpListener>,
         mut stopped: watch::Receiver<bool>,
     ) {
         let web = Web::new(self.settings, host);
-        let local = port::serve(http, None, web.for_this_machine(probes));
-        let own = OptionFuture::from(own.map(|own| port::serve(own, self.tls, web.for_everybody())));
+        let local = port::serve(http, None, web.for_this_machine(super::router(Arc::clone(&probe))));
+        let own = OptionFuture::from(
+            own.map(|own| port::serve(own, self.tls, web.for_everybody().merge(super::public_router(probe)))),
+        );
         tokio::select! {
             _ = futures::future::join(local, own) => {}
             _ = stopped.wait_for(|stop| *stop) => {}
@@ -68,9 +74,15 @@ impl Setup {
     }
 }
 
+fn client(id: String, secret_file: Option<&Path>) -> io::Result<OidcClient> {
+    let secret = secret_file.map(read_private_file).transpose().map_err(io::Error::other)?;
+    Ok(OidcClient { id, secret: secret.map(|secret| String::from_utf8_lossy(secret.as_ref()).trim().to_owned()) })
+}
+
 /// This node, as the console sees it.
 pub(crate) struct NodeHost {
     pub(crate) rights: Rights,
+    pub(crate) accounts: Accounts,
     /// Where the API server takes its connections from.
     pub(crate) connections: mpsc::Sender<io::Result<ApiStream>>,
     pub(crate) connector: Connector,
@@ -99,7 +111,22 @@ impl Host for NodeHost {
         self.rights.redeem(&link.token, link.is_near).await
     }
 
-    async fn admit(&self, name: &str, most: Role) -> Result<AccessToken, ApiError> {
+    async fn admit(&self, user: &Identity, most: Role) -> Result<AccessToken, ApiError> {
+        let Identity { name, issuer, subject } = user;
+        self.rights.require_own_role(name).await?;
+        let bind = || {
+            let mut account = self.accounts.get(name)?;
+            if account.subjects.entry(issuer.clone()).or_insert_with(|| subject.clone()) != subject {
+                let message = format!(
+                    "the name {name} belongs to another account at this provider: an administrator can release it with `zyflow auth end`"
+                );
+                return Err(ApiError::new(ErrorCode::Denied, message));
+            }
+            Ok(Update { account, rights: None, result: () })
+        };
+        if self.accounts.is_replicated() {
+            self.accounts.update(name, bind).await?;
+        }
         self.rights.admit(name, most).await
     }
 

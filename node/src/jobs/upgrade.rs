@@ -11,7 +11,7 @@
 //! that doesn't answer. Not here: what the levels are (`zyflow_machine::level`), and how members tell theirs (`zyflow_raft`).
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use tokio::runtime::Handle;
@@ -28,11 +28,11 @@ use zyflow_storage::layout::{Layout, LayoutError};
 /// How often is looked whether there is something to do: a few heartbeats.
 const LOOK_INTERVAL: Duration = Duration::from_millis(500);
 
-/// The same in a cluster that was just created, whose first project waits for the level.
+/// The same in a cluster that was just created, whose first requests wait for the level.
 const NEW_LOOK_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long that project waits. A member that is down or too old keeps the level from rising.
-const NEW_LEVEL_WAIT: Duration = Duration::from_secs(2);
+/// How long they wait. A member that is down or too old keeps the level from rising.
+const NEW_LEVEL_WAIT: Duration = Duration::from_secs(5);
 
 /// How long one proposal may take.
 const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -68,13 +68,18 @@ pub struct Upgrade {
     asked: watch::Sender<Asked>,
     due: watch::Receiver<Option<Instant>>,
     is_new: bool,
+    first_wait: Arc<OnceLock<Instant>>,
 }
 
 impl Upgrade {
     /// Gives a cluster that was just created a moment to reach the newest level.
     pub(crate) async fn wait_if_new(&self) {
-        let deadline = Instant::now() + NEW_LEVEL_WAIT;
-        while self.is_new && is_starting(&self.consensus) && !self.asked.borrow().hold && Instant::now() < deadline {
+        while self.is_new
+            && is_starting(&self.consensus)
+            && !self.asked.borrow().hold
+            && !self.consensus.status().voters.is_empty()
+            && self.first_wait.get_or_init(Instant::now).elapsed() < NEW_LEVEL_WAIT
+        {
             sleep(NEW_LOOK_INTERVAL).await;
         }
     }
@@ -141,6 +146,7 @@ impl Upgrader {
             layout: Arc::clone(&layout),
             asked: asked.clone(),
             due: shown,
+            first_wait: Arc::default(),
             is_new,
         };
         let service = Self { consensus, layout, files, after, is_new, asked, due, promised };

@@ -10,12 +10,12 @@ mod source;
 use std::time::Duration;
 
 use bytes::Bytes;
-use reqwest::{Client, Url};
+use reqwest::{Client, StatusCode, Url};
 use tokio::sync::{mpsc, watch};
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 use zyflow_raft::{Consensus, Role};
-use zyflow_stdx::Backoff;
+use zyflow_stdx::{Backoff, error_chain};
 use zyflow_storage::tables::Tables;
 
 use crate::config::{Config, NotifyFormat};
@@ -35,8 +35,11 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// How long one try may take.
 const TRY_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// Bytes of an answer that are read; only its status counts.
-const ANSWER_BYTES_MAX: usize = 64 << 10;
+/// How long one notification waits for a rate limit.
+const THROTTLED_MAX: Duration = Duration::from_hours(1);
+
+/// The pause after the receiver reports that the webhook is gone or forbidden.
+const GONE_PAUSE: Duration = Duration::from_hours(1);
 
 /// Why the webhook can't be used.
 #[derive(Debug, thiserror::Error)]
@@ -117,31 +120,76 @@ impl Notifier {
     }
 }
 
+/// Why a notification was not delivered.
+#[derive(Debug)]
+enum Failure {
+    /// The receiver asks to wait this long.
+    Throttled(Duration),
+    Temporary(String),
+    /// Sending it again can't help.
+    Permanent(StatusCode),
+}
+
 /// Sends one notification, with retries.
 async fn send(client: &Client, address: &Url, breaker: &Breaker, body: Bytes) {
-    let mut backoff = Backoff::new(PAUSE, Duration::MAX);
-    let mut reason = String::new();
-    for attempt in 1..=TRIES_MAX {
+    let (mut backoff, mut failures) = (Backoff::new(PAUSE, Duration::MAX), 0);
+    let give_up = Instant::now() + THROTTLED_MAX;
+    let reason = loop {
         breaker.until_let_through().await;
         match send_once(client, address, body.clone()).await {
             Ok(()) => {
                 breaker.close();
-                return debug!(attempt, "a notification was sent to the webhook");
+                return debug!(failures, "a notification was sent to the webhook");
             }
-            Err(error) => reason = error,
+            Err(Failure::Throttled(pause)) => {
+                breaker.close();
+                sleep(pause.clamp(PAUSE / 10, THROTTLED_MAX)).await;
+                if Instant::now() >= give_up {
+                    break "the receiver keeps limiting the rate".to_owned();
+                }
+            }
+            Err(Failure::Temporary(reason)) => {
+                breaker.failed(&reason);
+                failures += 1;
+                if failures == TRIES_MAX {
+                    break reason;
+                }
+                sleep(backoff.next_delay()).await;
+            }
+            Err(Failure::Permanent(status)) => {
+                // Chat services block clients that keep calling a deleted webhook.
+                if matches!(status.as_u16(), 401 | 403 | 404 | 410) {
+                    breaker.open_for(GONE_PAUSE);
+                } else {
+                    breaker.close();
+                }
+                break format!("it answered {status}");
+            }
         }
-        breaker.failed(&reason);
-        if attempt < TRIES_MAX {
-            sleep(backoff.next_delay()).await;
-        }
-    }
-    warn!(reason, tries = TRIES_MAX, "a notification couldn't be sent to the webhook");
+    };
+    warn!(reason, "a notification couldn't be sent to the webhook");
 }
 
-async fn send_once(client: &Client, address: &Url, body: Bytes) -> Result<(), String> {
+async fn send_once(client: &Client, address: &Url, body: Bytes) -> Result<(), Failure> {
     let request = client.post(address.clone()).header("content-type", "application/json").body(body);
-    let (status, _) = http_client::send(request, ANSWER_BYTES_MAX).await?;
-    if status.is_success() { Ok(()) } else { Err(format!("it answered {status}")) }
+    // The URL is a secret.
+    let response = request.send().await.map_err(|error| Failure::Temporary(error_chain(&error.without_url())))?;
+    let pause = response.headers().get("retry-after").and_then(|value| retry_after(value.to_str().ok()?));
+    match (response.status().as_u16(), pause) {
+        (200..300, _) => Ok(()),
+        (429 | 503, Some(pause)) => Err(Failure::Throttled(pause)),
+        (408 | 425 | 429 | 500.., _) => Err(Failure::Temporary(format!("it answered {}", response.status()))),
+        _ => Err(Failure::Permanent(response.status())),
+    }
+}
+
+/// Parses seconds or a date (RFC 9110, section 10.2.3). Discord may send fractions.
+fn retry_after(value: &str) -> Option<Duration> {
+    if let Ok(seconds) = value.parse() {
+        return Duration::try_from_secs_f64(seconds).ok();
+    }
+    let date = jiff::fmt::rfc2822::parse(value).ok()?.timestamp();
+    Some(date.duration_since(jiff::Timestamp::now()).try_into().unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -165,6 +213,27 @@ mod tests {
         let router = Router::new().route("/hook", post(hook));
         tokio::spawn(async move { axum::serve(listener, router).await });
         format!("http://{address}/hook").parse().unwrap()
+    }
+
+    #[tokio::test]
+    async fn a_rate_limit_loses_nothing_and_a_deleted_webhook_is_called_once() {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address: Url = format!("http://{}/hook", listener.local_addr().unwrap()).parse().unwrap();
+        let statuses = Arc::new(Mutex::new([vec![204, 404, 400], vec![204; 10], vec![429; 8], vec![204; 30]].concat()));
+        let left = Arc::clone(&statuses);
+        let hook = move || async move {
+            (StatusCode::from_u16(left.lock().unwrap().pop().unwrap()).unwrap(), [("retry-after", "0.1")])
+        };
+        tokio::spawn(async move { axum::serve(listener, Router::new().route("/hook", post(hook))).await });
+        let (client, breaker) =
+            (http_client::builder(address.as_str(), TRY_TIMEOUT).build().unwrap(), Breaker::new("webhook"));
+        for _ in 0..42 {
+            assert_eq!(breaker.state(), "closed");
+            send(&client, &address, &breaker, Bytes::new()).await;
+        }
+        assert_eq!((statuses.lock().unwrap().len(), breaker.state()), (1, "open"));
+        assert_eq!(retry_after("Sun, 06 Nov 1994 08:49:37 GMT"), Some(Duration::ZERO));
+        assert_eq!(retry_after("-1").or(retry_after("soon")), None);
     }
 
     #[tokio::test]

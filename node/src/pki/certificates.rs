@@ -23,17 +23,19 @@ use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::{Endpoint, Uri};
 use tracing::{info, warn};
 use zyflow_api::v1;
+use zyflow_api::v1::admin_client::AdminClient;
 use zyflow_api::v1::join_client::JoinClient;
 use zyflow_crypto::join::{AuthorityError, renewal_request};
 use zyflow_crypto::tls::ReloadError;
 use zyflow_crypto::{
     Acceptor, ConnectError, Connector, TlsError, TlsFiles, TlsMaterial, Validity, connect_without_certificate,
 };
-use zyflow_stdx::atomic_file::Staged;
+use zyflow_raft::Consensus;
+use zyflow_stdx::atomic_file::{self, Staged};
 use zyflow_stdx::error_chain;
 
 use crate::config::Config;
-use crate::pki::join_tokens::{Joining, JoiningError};
+use crate::pki::issuer::Issuer;
 
 /// The renewed certificate, in the data folder.
 const RENEWED_FILE: &str = "renewed.pem";
@@ -60,9 +62,6 @@ pub enum RenewError {
     /// What has to be shown for it.
     #[error(transparent)]
     Own(#[from] AuthorityError),
-    /// This node has the CA's key, and can't use it.
-    #[error(transparent)]
-    Here(#[from] JoiningError),
     /// A node can't be reached.
     #[error("{0}")]
     Connect(#[from] ConnectError),
@@ -159,9 +158,9 @@ impl Source {
     ///
     /// # Errors
     /// It can't be used.
-    pub async fn load_or_renew(&self, joining: Option<&Joining>) -> Result<TlsMaterial, TlsError> {
+    pub async fn load_or_renew(&self, issuer: Option<&Issuer>) -> Result<TlsMaterial, TlsError> {
         match self.load() {
-            Err(over @ TlsError::Expired { what: "certificate", .. }) => match self.renew(joining).await {
+            Err(over @ TlsError::Expired { what: "certificate", .. }) => match self.renew(issuer).await {
                 Ok(()) => self.load(),
                 Err(error) => {
                     warn!(error = %error_chain(&error), "the certificate has expired and wasn't renewed");
@@ -176,15 +175,17 @@ impl Source {
     ///
     /// # Errors
     /// Why the last one didn't.
-    async fn renew(&self, joining: Option<&Joining>) -> Result<(), RenewError> {
+    async fn renew(&self, issuer: Option<&Issuer>) -> Result<(), RenewError> {
         let current = self.current();
         let (certificate, request) = renewal_request(&current.cert, &current.key)?;
-        if let Some(joining) = joining {
-            let renewed = joining.renew(joining.check_renewal(&certificate, &request)?)?;
+        if let Some(issuer) = issuer {
+            let authority = issuer.authority()?;
+            let renewed = authority.renew(authority.check_renewal(&certificate, &request)?)?;
             return self.keep(&renewed);
         }
         let mut last = RenewError::Nobody;
-        for address in &self.renew {
+        let members = fs::read_to_string(self.members_file()).unwrap_or_default();
+        for address in self.renew.iter().map(String::as_str).chain(members.lines()) {
             let request = v1::RenewRequest { certificate: certificate.clone(), request: request.clone() };
             match self.ask(address, request).await {
                 Ok(renewed) => return self.keep(&renewed),
@@ -208,11 +209,16 @@ impl Source {
         let asking = async {
             let channel =
                 endpoint.connect_with_connector(connector).await.map_err(|error| refused(error_chain(&error)))?;
-            let answer = JoinClient::new(channel).renew(request).await;
+            let answer = if self.renew.iter().any(|join| join == address) {
+                JoinClient::new(channel).renew(request).await.map(|answer| answer.into_inner().certificate)
+            } else {
+                let v1::RenewRequest { certificate, request } = request;
+                let request = v1::RenewCertificateRequest { certificate, request };
+                AdminClient::new(channel).renew_certificate(request).await.map(|answer| answer.into_inner().certificate)
+            };
             answer.map_err(|status| refused(status.message().to_owned()))
         };
-        let answer = timeout(ANSWER_WITHIN, asking).await.map_err(|_| refused("no answer in time".to_owned()))?;
-        Ok(answer?.into_inner().certificate)
+        timeout(ANSWER_WITHIN, asking).await.map_err(|_| refused("no answer in time".to_owned()))?
     }
 
     /// Keeps a renewed certificate, if it is one for this node.
@@ -222,6 +228,22 @@ impl Source {
         let files = TlsFiles { cert: file.path().to_owned(), ..self.files.clone() };
         TlsMaterial::load(&files, Some(&self.cluster))?;
         file.replace().map_err(failed)
+    }
+
+    /// Stores the other members' API addresses, for a start with an expired certificate.
+    fn remember_members(&self, consensus: &Consensus) {
+        let mut status = consensus.status();
+        status.api_addresses.remove(&status.node_id);
+        let text = status.api_addresses.into_values().collect::<Vec<_>>().join("\n");
+        if fs::read_to_string(self.members_file()).unwrap_or_default() != text
+            && let Err(error) = atomic_file::replace(&self.members_file(), text.as_bytes())
+        {
+            warn!(%error, "cannot store the addresses for certificate renewal");
+        }
+    }
+
+    fn members_file(&self) -> PathBuf {
+        self.renewed.with_file_name("renewal-addresses")
     }
 
     /// What the files hold, so that a change shows.
@@ -240,20 +262,20 @@ pub struct Certificates {
     source: Source,
     acceptor: Acceptor,
     connector: Connector,
-    joining: Option<Arc<Joining>>,
+    issuer: Option<Arc<Issuer>>,
     validity: watch::Sender<Validity>,
 }
 
 impl Certificates {
     /// Of a node that has begun with that material.
     #[must_use]
-    pub fn new(source: Source, material: TlsMaterial, joining: Option<Arc<Joining>>) -> Self {
+    pub fn new(source: Source, material: TlsMaterial, issuer: Option<Arc<Issuer>>) -> Self {
         let validity = watch::Sender::new(material.validity());
         Self {
             source,
             acceptor: Acceptor::new(material.clone()),
             connector: Connector::new(material),
-            joining,
+            issuer,
             validity,
         }
     }
@@ -277,7 +299,7 @@ impl Certificates {
     }
 
     /// Watches until the node stops. SIGHUP makes it look at once.
-    pub async fn keep(self, mut stopped: watch::Receiver<bool>) {
+    pub async fn keep(self, consensus: Consensus, mut stopped: watch::Receiver<bool>) {
         let mut hangup = signal(SignalKind::hangup()).ok();
         let (mut known, mut next_try) = (self.source.fingerprint(), Instant::now());
         loop {
@@ -294,9 +316,12 @@ impl Certificates {
                 () = hung_up => info!("reading the certificates again on request"),
                 () = sleep(pause) => {}
             }
+            if self.issuer.is_none() {
+                self.source.remember_members(&consensus);
+            }
             if validity.is_due(SystemTime::now()) && Instant::now() >= next_try {
                 next_try = Instant::now() + (validity.life() / 90).min(RETRY_MAX);
-                if let Err(error) = self.source.renew(self.joining.as_deref()).await {
+                if let Err(error) = self.source.renew(self.issuer.as_deref()).await {
                     let days_left = validity.left(SystemTime::now()).as_secs() / (24 * 60 * 60);
                     warn!(days_left, error = %error_chain(&error), "the certificate of this node expires soon and wasn't renewed");
                 }

@@ -10,6 +10,10 @@
 
 mod source;
 mod vault;
+mod vault_token;
+
+pub use vault_token::{VaultHealth, watch_vault};
+pub(crate) use {source::load_now, vault::VaultError};
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -231,7 +235,7 @@ impl Keys {
 
     /// Reads the key file, or asks the vault. `false` = the vault failed, and is to be asked again.
     async fn read_again(self: &Arc<Self>) -> bool {
-        match (source::load_now(&self.config).await, &self.breaker) {
+        match (load_now(&self.config).await, &self.breaker) {
             (Ok(ring), breaker) => {
                 breaker.iter().for_each(Breaker::close);
                 self.take_given(ring).await;

@@ -24,7 +24,7 @@ use zyflow_api::v1::follow_response::{Block, Change as Followed, Item, Records};
 use zyflow_machine::Level;
 use zyflow_machine::event::Fact;
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::record::{Record, RowKind};
+use zyflow_machine::record::{Attached, Record, RowKind};
 use zyflow_machine::view::{Stored, View};
 use zyflow_raft::{Consensus, Role};
 use zyflow_storage::tables::{Outline, Recorded, Row, Tables};
@@ -233,6 +233,13 @@ impl Heard {
         }
         let mut rows: BTreeMap<RecordId, Vec<usize>> = BTreeMap::new();
         for (at, row) in change.outlines().iter().enumerate() {
+            if row.kind == RowKind::Attachment
+                && row.parent == RecordId::ROOT
+                && matches!(Attached::of(&change.row(at).stored), Some(Attached::Redactions(_)))
+            {
+                // Only a new `begin` reports a `forget`.
+                return open.iter().for_each(|(_, feed)| drop(feed.send(Piece::Missing)));
+            }
             if let Some(project) = self.project_of(row) {
                 rows.entry(project).or_default().push(at);
             }

@@ -1,4 +1,4 @@
-//! `zyflowd check`: what a configuration that can be read would stumble over, files and certificate included. Changes nothing, and asks nobody.
+//! `zyflowd check`: what a configuration that can be read would stumble over, files and certificate included. Changes nothing.
 
 use std::fs::File;
 use std::path::Path;
@@ -8,12 +8,13 @@ use zyflow_stdx::error_chain;
 
 use crate::config::Config;
 use crate::pki::certificates::{Source, check_owner};
+use crate::pki::data_keys::{SourceError, VaultError, load_now};
 
 /// What is worth a look though the node would start.
 ///
 /// # Errors
 /// Files that the configuration names and this user can't read, or a certificate that the node would refuse.
-pub fn look(config: &Config) -> Result<Vec<String>, String> {
+pub fn look(config: &Config, needs_vault: bool) -> Result<Vec<String>, String> {
     let tls = &config.tls;
     let mut files: Vec<(&str, &Path)> = vec![("tls.ca", &tls.ca), ("tls.cert", &tls.cert), ("tls.key", &tls.key)];
     match &config.vault {
@@ -41,6 +42,15 @@ pub fn look(config: &Config) -> Result<Vec<String>, String> {
         // A start has it renewed.
         Err(error @ TlsError::Expired { .. }) => warnings.push(error_chain(&error)),
         Err(error) => return Err(error_chain(&error)),
+    }
+    if config.vault.is_some() {
+        let runtime =
+            tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| error.to_string())?;
+        match runtime.block_on(load_now(config)) {
+            Ok(_) => {}
+            Err(SourceError::Vault(away @ VaultError::Away { .. })) if !needs_vault => warnings.push(away.to_string()),
+            Err(error) => return Err(error_chain(&error)),
+        }
     }
     let join = config.join.as_ref().map(|join| ("join.advertise", &join.advertise));
     let addresses = [("peer.advertise", &config.peer.advertise), ("api.advertise", &config.api.advertise)];

@@ -22,8 +22,15 @@ pub enum Command {
     New(Options),
     /// Runs the node until SIGTERM.
     Run(Options),
-    /// Checks the configuration, and that the files it names can be read.
-    Check(Options),
+    /// Checks the configuration, the files that it names, and the vault's token.
+    Check {
+        /// The common options.
+        #[command(flatten)]
+        options: Options,
+        /// Also fail if the vault is unreachable or sealed.
+        #[arg(long)]
+        online: bool,
+    },
     /// Verifies or restores a backup, or makes one from a stopped node; no node has to run.
     #[command(subcommand)]
     Backup(backup::BackupCommand),

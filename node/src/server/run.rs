@@ -28,11 +28,11 @@ use zyflow_crypto::{AccessToken, TlsError, TlsMaterial, Validity};
 use zyflow_machine::record::Role;
 use zyflow_raft::{Consensus, ConsensusConfig, Timings};
 use zyflow_stdx::error_chain;
-use zyflow_storage::layout::Layout;
 use zyflow_storage::log::LogHandle;
 use zyflow_storage::tables::Tables;
 use zyflow_supervisor::LocalSeal;
 
+use crate::auth::accounts::Accounts;
 use crate::auth::calls::Guarded;
 use crate::auth::{Asker, Rights, Scope, door};
 use crate::checkouts::cluster::NodeCluster;
@@ -43,6 +43,7 @@ use crate::grpc::admin::{About, AdminService};
 use crate::grpc::auth::AuthService;
 use crate::grpc::backup::{self, BackupService};
 use crate::grpc::checkouts::CheckoutsService;
+use crate::grpc::invitations::Invitations;
 use crate::grpc::join::{self, JoinService};
 use crate::grpc::propose::ProposeService;
 use crate::grpc::query::QueryService;
@@ -51,16 +52,16 @@ use crate::grpc::replay::ReplayService;
 use crate::grpc::sync::SyncService;
 use crate::grpc::watch::WatchService;
 use crate::grpc::wire::QueryWire;
+use crate::http::Probe;
 use crate::http::console;
-use crate::http::{self, Probe};
 use crate::jobs::audit::{AuditConfig, Auditor, Findings};
 use crate::jobs::forget;
 use crate::jobs::retention::Keeper;
-use crate::jobs::upgrade::Upgrader;
+use crate::jobs::upgrade::{Upgrade, Upgrader};
 use crate::jobs::webhook::Notifier;
 use crate::pki::certificates::{Certificates, OwnerError, Source, check_owner};
-use crate::pki::data_keys::{self, Keys};
-use crate::pki::join_tokens::Joining;
+use crate::pki::data_keys::{self, Keys, VaultHealth};
+use crate::pki::issuer::Issuer;
 use crate::reads::cache::Answers;
 use crate::reads::feeds::Feeds;
 use crate::telemetry::metrics::{Metrics, Readings};
@@ -75,6 +76,11 @@ const ACCEPTED_WAITING_MAX: usize = 256;
 /// HTTP/2 windows of the API port: a pipelined stream of large edits never waits for a window.
 const STREAM_WINDOW_BYTES: u32 = 4 << 20;
 const CONNECTION_WINDOW_BYTES: u32 = 16 << 20;
+
+/// A silent API connection is pinged after this. Agents ping more often, so only lost ones are affected.
+const KEEP_ALIVE: Duration = Duration::from_mins(1);
+/// A command that waits at a prompt answers no ping, and must connect again after this.
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_mins(1);
 
 mod storage;
 
@@ -154,17 +160,10 @@ fn stop_runtime(runtime: Runtime) {
 }
 
 /// The certificate that this node can begin with; one that is over is renewed first.
-async fn load_tls(config: &Config, source: &Source, joining: Option<&Joining>) -> Result<TlsMaterial, RunError> {
-    let material = source.load_or_renew(joining).await.map_err(part(UNUSABLE))?;
+async fn load_tls(config: &Config, source: &Source, issuer: Option<&Issuer>) -> Result<TlsMaterial, RunError> {
+    let material = source.load_or_renew(issuer).await.map_err(part(UNUSABLE))?;
     check_owner(config, &material)?;
     Ok(material)
-}
-
-/// The tokens and the CA's key, on the node that has it.
-fn joining(config: &Config, layout: &Layout) -> Result<Option<Arc<Joining>>, RunError> {
-    let open = |join| Joining::open(join, &config.node.cluster, &config.tls.ca, layout.join_dir());
-    let joining = config.join.as_ref().map(open).transpose().map_err(part("cannot start the join service"))?;
-    Ok(joining.map(Arc::new))
 }
 
 async fn listen(address: std::net::SocketAddr, key: &'static str) -> Result<TcpListener, RunError> {
@@ -214,15 +213,16 @@ async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunErro
     }
     let given = data_keys::load(&config).await.map_err(part(storage::NO_KEY))?;
     let storage = open_storage(&config, &given)?;
-    let joining = joining(&config, &storage.layout)?;
-    let material = load_tls(&config, &source, joining.as_deref()).await?;
+    let issuer = config.join.as_ref().map(|join| Issuer::open(join, &config.tls.ca).map(Arc::new));
+    let issuer = issuer.transpose().map_err(part("cannot start the join service"))?;
+    let material = load_tls(&config, &source, issuer.as_deref()).await?;
     let console = console::Setup::load(&config).map_err(part("the console can't be served"))?;
     let ([peer, api, http], join) = listen_all(&config).await?;
     let console_port = match config.console.listen {
         Some(address) => Some(listen(address, "console.listen").await?),
         None => None,
     };
-    let certificates = Certificates::new(source, material, joining.clone());
+    let certificates = Certificates::new(source, material, issuer.clone());
     let (acceptor, connector, validity) = (certificates.acceptor(), certificates.connector(), certificates.validity());
     let consensus_config = consensus_config(&config, &storage);
     let log = storage.log.handle();
@@ -241,6 +241,13 @@ async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunErro
     );
     let consensus = started_consensus.await.map_err(part("consensus can't start"))?;
     let rights = Rights::new(consensus.clone(), tables.clone());
+    let accounts = Accounts::new(rights.clone(), layout.join_dir());
+    // Also a node that was restarted before its cluster was initialised.
+    let is_new = is_new || log.durable_watermark().borrow().is_none() && tables.applied().borrow().0 == 0;
+    let (health, vault) = watch::channel(VaultHealth::default());
+    if let Some(vault) = config.vault.clone() {
+        web.spawn(data_keys::watch_vault(vault, health));
+    }
     let keys = Keys::new(&config, keys, lineage, consensus.clone(), log.clone(), files.clone());
     let (stop, stopped) = watch::channel(false);
     let webhook = start_telling(&config, &consensus, &tables, &web, &stopped)?;
@@ -258,7 +265,8 @@ async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunErro
         connect: connect(&rights),
     };
     let checkouts = Arc::new(checkouts::start(setup).await.map_err(part("the checkouts can't be started"))?);
-    files.spawn(certificates.keep(stopped.clone()));
+    files.spawn(certificates.keep(consensus.clone(), stopped.clone()));
+    files.spawn(checkouts::follow_projects(Arc::clone(&checkouts), tables.applied(), stopped.clone()));
     files.spawn(metrics.clone().keep(stopped.clone()));
     files.spawn(Arc::clone(&keys).keep(stopped.clone()));
     let findings = watch_over(&config, &consensus, &tables, &files, &stopped);
@@ -273,17 +281,23 @@ async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunErro
         metrics,
         validity: validity.clone(),
         ca: config.tls.ca.clone(),
+        vault: vault.clone(),
+        backups: backup::About::new(&config, lineage),
         keys: Arc::clone(&keys),
         rights: config.http.require_token.then(|| rights.clone()),
     };
     tokio::spawn(rights.clone().listen(stopped.clone()));
     let (connections, incoming) = mpsc::channel(ACCEPTED_WAITING_MAX);
-    let host = console::NodeHost { rights: rights.clone(), connections: connections.clone(), connector };
-    web.spawn(console.serve(host, (http, http::router(Arc::new(probe))), console_port, stopped.clone()));
+    let host = console::NodeHost {
+        rights: rights.clone(),
+        accounts: accounts.clone(),
+        connections: connections.clone(),
+        connector,
+    };
+    web.spawn(console.serve(host, (http, Arc::new(probe)), console_port, stopped.clone()));
     tokio::spawn(Keeper::new(consensus.clone(), tables.clone(), files.clone()).run(stopped.clone()));
-    if let Some((port, joining)) = join.zip(joining.clone()) {
-        let service =
-            JoinService::new(joining, consensus.clone(), (&config, lineage), Arc::clone(&keys), files.clone());
+    if let Some((port, issuer)) = join.zip(issuer.clone()) {
+        let service = JoinService::new(issuer, accounts.clone(), (&config, lineage), Arc::clone(&keys), files.clone());
         files.spawn(join::serve(port, acceptor.clone(), service, stopped.clone()));
     }
     let forgetting =
@@ -293,9 +307,20 @@ async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunErro
     let (upgrader, upgrade) = Upgrader::new(consensus.clone(), Arc::clone(&layout), files.clone(), after, is_new)
         .map_err(part("the data folder can't be used"))?;
     tokio::spawn(upgrader.run(stopped.clone()));
-    let propose = ProposeService::new(rights.clone()).with_upgrade(upgrade.clone());
-    let about =
-        About { config: config.clone(), validity, lineage, started, runtime: files, joining, keys, upgrade, breakers };
+    let propose = ProposeService::new(rights.clone());
+    let invitations = Invitations { accounts: accounts.clone(), issuer };
+    let about = About {
+        config: config.clone(),
+        validity,
+        lineage,
+        started,
+        runtime: files,
+        invitations,
+        vault,
+        keys,
+        upgrade: upgrade.clone(),
+        breakers,
+    };
     let feeds = start_feeds(&consensus, &tables, &stopped)?;
     let services = (
         propose,
@@ -304,10 +329,10 @@ async fn serve(config: Config, files: Handle, web: Handle) -> Result<(), RunErro
         AdminService::new(about, rights.clone(), Arc::clone(&checkouts)),
         ReplayService::new(rights.clone(), layout.dir()),
         BackupService::new(rights.clone(), ring, backup::About::new(&config, lineage)),
-        AuthService::new(rights.clone(), console::Links::new(&config)),
+        AuthService::new(accounts.clone(), console::Links::new(&config)),
     );
     tokio::spawn(door::accept(api, acceptor, rights.clone(), connections));
-    let api = tokio::spawn(serve_api(incoming, rights, services, stopped));
+    let api = tokio::spawn(serve_api(incoming, rights, upgrade, services, stopped));
     info!(node = config.node.id, api = %config.api.listen, peer = %config.peer.listen, "node started");
 
     let ended = until_told(&consensus).await;
@@ -412,6 +437,8 @@ struct NodeProbe {
     validity: watch::Receiver<Validity>,
     /// The file with the CA's.
     ca: PathBuf,
+    vault: watch::Receiver<VaultHealth>,
+    backups: backup::About,
     keys: Arc<Keys>,
     /// What tokens let their holders see, where they must show one.
     rights: Option<Rights>,
@@ -435,6 +462,8 @@ impl Probe for NodeProbe {
             answers_bytes: self.answers.bytes(),
             is_shared_cache_broken: self.answers.is_shared_broken(),
             breakers: self.breakers.clone(),
+            last_backup: self.backups.last_backup().unwrap_or_default(),
+            vault: self.vault.borrow().clone(),
             ..Readings::default()
         };
         self.metrics.render(&readings.with_certificates(&self.validity.borrow(), Validity::of(&self.ca).ok()))
@@ -460,10 +489,9 @@ impl Probe for NodeProbe {
 
     fn unready(&self) -> Option<String> {
         let status = self.consensus.status();
-        match (&status.fatal, status.leader) {
+        match (&status.fatal, status.write_obstacle) {
             (Some(reason), _) => Some(format!("failed: {reason}")),
-            (None, None) => Some("no leader with a quorum is known".to_owned()),
-            (None, Some(_)) => self.keys.lacks(),
+            (None, obstacle) => obstacle.or_else(|| self.keys.lacks()),
         }
     }
 }
@@ -473,6 +501,7 @@ type Services = (ProposeService, SyncService, QueryService, AdminService, Replay
 async fn serve_api(
     incoming: mpsc::Receiver<io::Result<ApiStream>>,
     rights: Rights,
+    upgrade: Upgrade,
     (propose, sync, query, admin, replay, backup, auth): Services,
     mut stopped: watch::Receiver<bool>,
 ) {
@@ -493,7 +522,9 @@ async fn serve_api(
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_concurrent_streams(4_096)
-        .layer(layer_fn(move |inner| turns.wrap(Guarded::new(inner, rights.clone()))))
+        .http2_keepalive_interval(Some(KEEP_ALIVE))
+        .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
+        .layer(layer_fn(move |inner| turns.wrap(Guarded::new(inner, rights.clone()).with_upgrade(upgrade.clone()))))
         .add_service(propose.max_decoding_message_size(MESSAGE_BYTES_MAX))
         .add_service(lookup_server::LookupServer::new(query.clone()))
         .add_service(QueryWire::new(query))

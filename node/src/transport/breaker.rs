@@ -75,6 +75,11 @@ impl Breaker {
             .is_some()
     }
 
+    /// Opens the breaker at once, after a failure that won't pass by itself.
+    pub(crate) fn open_for(&self, pause: Duration) {
+        self.circuit().state = State::Open { until: Instant::now() + pause };
+    }
+
     /// Whether the service isn't asked as usual.
     pub(crate) fn is_open(&self) -> bool {
         self.circuit().is_open()

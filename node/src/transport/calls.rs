@@ -35,7 +35,7 @@ const fn call(path: &'static str, takes: Takes, what: &'static str) -> Call {
 }
 
 /// Every call that anybody may make.
-pub const CALLS: [Call; 51] = [
+pub const CALLS: [Call; 54] = [
     call("/zyflow.v1.Propose/Propose", Takes::Known, "change anything"),
     call("/zyflow.v1.Propose/ProposeOne", Takes::Known, "change anything"),
     call("/zyflow.v1.Query/Query", Takes::Sight, "read"),
@@ -50,21 +50,18 @@ pub const CALLS: [Call; 51] = [
     call("/zyflow.v1.Replay/Replay", Takes::Cluster(Role::Reader), "replay the history"),
     call("/zyflow.v1.Replay/Replays", Takes::Cluster(Role::Reader), "see the results of replays"),
     call("/zyflow.v1.Backup/ReadBackup", Takes::Cluster(Role::Reader), "make a backup"),
+    call("/zyflow.v1.Backup/ConfirmBackup", Takes::Cluster(Role::Reader), "make a backup"),
     call("/zyflow.v1.Admin/NodeStatus", Takes::Known, "see the status of a node"),
     call("/zyflow.v1.Admin/ClusterStatus", Takes::Known, "see the members of the cluster"),
     call("/zyflow.v1.Admin/Initialize", Takes::Founder, "make a cluster"),
     call("/zyflow.v1.Admin/TransferLeader", Takes::Cluster(Role::Admin), "make another node the leader"),
     call("/zyflow.v1.Admin/AddLearner", Takes::Known, "add a node"),
-    call("/zyflow.v1.Admin/PromoteMember", Takes::Cluster(Role::Admin), "make a node a voter"),
+    call("/zyflow.v1.Admin/PromoteMember", Takes::Known, "make a node a voter"),
     call("/zyflow.v1.Admin/DemoteMember", Takes::Cluster(Role::Admin), "make a voter a learner"),
     call("/zyflow.v1.Admin/RemoveMember", Takes::Cluster(Role::Admin), "remove a member"),
     call("/zyflow.v1.Admin/MoveMember", Takes::Cluster(Role::Admin), "change the address of a member"),
     call("/zyflow.v1.Admin/ChangeMembership", Takes::Cluster(Role::Admin), "change who votes"),
-    call(
-        "/zyflow.v1.Admin/CreateJoinToken",
-        Takes::Cluster(Role::Admin),
-        "create a join token, which contains the data key",
-    ),
+    call("/zyflow.v1.Admin/CreateJoinToken", Takes::Known, "invite a user or node"),
     call("/zyflow.v1.Admin/ApproveJoin", Takes::Cluster(Role::Admin), "approve who joins the cluster"),
     call("/zyflow.v1.Admin/Upgrade", Takes::Known, "see the state of an upgrade"),
     call("/zyflow.v1.Admin/RenewCertificate", Takes::Anybody, "have a certificate renewed"),
@@ -86,6 +83,8 @@ pub const CALLS: [Call; 51] = [
     call("/zyflow.v1.Auth/GrantPermission", Takes::Known, "give a role"),
     call("/zyflow.v1.Auth/RevokePermission", Takes::Known, "take a role away"),
     call("/zyflow.v1.Auth/ListRights", Takes::Known, "see their own rights"),
+    call("/zyflow.v1.Auth/ListCredentials", Takes::Known, "see their own credentials"),
+    call("/zyflow.v1.Auth/RevokeCredential", Takes::Known, "revoke a credential"),
     call("/zyflow.v1.Auth/OpenConsole", Takes::Sight, "open the console"),
     call("/grpc.health.v1.Health/Check", Takes::Known, "see the health of a node"),
     call("/grpc.health.v1.Health/Watch", Takes::Known, "see the health of a node"),

@@ -5,15 +5,14 @@ use std::time::Duration;
 use reqwest::{ClientBuilder, RequestBuilder, StatusCode};
 use zyflow_stdx::error_chain;
 
-/// A client for `address`. Requests carry secrets, so it follows no redirect and uses no proxy.
+/// A client for `address`. Requests carry secrets, so it follows no redirect, and uses a proxy only for HTTPS.
 pub(crate) fn builder(address: &str, timeout: Duration) -> ClientBuilder {
     let builder = reqwest::Client::builder()
-        .no_proxy()
         .redirect(reqwest::redirect::Policy::none())
         .timeout(timeout)
         .user_agent(concat!("zyflow/", env!("CARGO_PKG_VERSION")));
     // Plain HTTP must work on a machine without root certificates.
-    if address.starts_with("http:") { builder.tls_certs_only([]) } else { builder }
+    if address.starts_with("http:") { builder.no_proxy().tls_certs_only([]) } else { builder }
 }
 
 /// Sends a request and reads a response of limited size. The error omits the URL, which may be a secret.

@@ -1,6 +1,5 @@
 //! The port for nodes that join: whoever says nothing is gone after a while, and a token is good for no id that a member has.
 
-use std::collections::BTreeSet;
 use std::future::{Ready, ready};
 use std::io;
 use std::sync::Arc;
@@ -21,14 +20,14 @@ use zyflow_api::v1::join_client::JoinClient;
 use zyflow_api::v1::{self, ErrorCode};
 use zyflow_crypto::join::{JoinToken, NodeKey};
 use zyflow_crypto::{Role, connect_unknown};
+use zyflow_node::auth::{Asker, Rights, accounts::Accounts};
 use zyflow_node::config::Join;
+use zyflow_node::grpc::invitations::Invitations;
 use zyflow_node::grpc::join::{JoinService, Patience, serve};
-use zyflow_node::pki::join_tokens::Joining;
+use zyflow_node::pki::issuer::Issuer;
 use zyflow_raft::{MembershipError, NodeInfo};
 
-use super::support::{CLUSTER, LINEAGE, Node, soon};
-
-const HOUR: Duration = Duration::from_hours(1);
+use super::support::{LINEAGE, Node, soon};
 
 /// Connections that the port has at one time.
 const TURNS: usize = 16;
@@ -39,22 +38,30 @@ const GREETING: &[u8] = b"PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n\0\0\0\x04\0\0\0\0\0";
 /// A served port; it ends when this is dropped.
 struct Port {
     address: String,
-    joining: Arc<Joining>,
+    invitations: Invitations,
     _stop: watch::Sender<bool>,
+}
+
+impl Port {
+    async fn token(&self) -> JoinToken {
+        let request = v1::CreateJoinTokenRequest { role: v1::JoinRole::Learner.into(), ..Default::default() };
+        self.invitations.create(&Asker::known("eva", Role::Admin), &request).await.unwrap().token.parse().unwrap()
+    }
 }
 
 async fn port(node: &Node, patience: Patience) -> Port {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let listen = listener.local_addr().unwrap();
     let config = Join { listen, advertise: listen.to_string(), ca_key: node.file("ca.key"), approve: false };
-    let joining = Joining::open(&config, CLUSTER, &node.config.tls.ca, node.file("join")).unwrap();
-    let joining = Arc::new(joining);
-    let (consensus, files) = (node.consensus.clone(), Handle::current());
+    let issuer = Arc::new(Issuer::open(&config, &node.config.tls.ca).unwrap());
+    let accounts =
+        Accounts::new(Rights::new(node.consensus.clone(), node.consensus.tables().clone()), node.file("join"));
+    let invitations = Invitations { accounts: accounts.clone(), issuer: Some(Arc::clone(&issuer)) };
     let service =
-        JoinService::new(Arc::clone(&joining), consensus, (&node.config, LINEAGE), Arc::clone(&node.keys), files);
+        JoinService::new(issuer, accounts, (&node.config, LINEAGE), Arc::clone(&node.keys), Handle::current());
     let (stop, stopped) = watch::channel(false);
     tokio::spawn(serve(listener, node.acceptor.clone(), service.with_patience(patience), stopped));
-    Port { address: listen.to_string(), joining, _stop: stop }
+    Port { address: listen.to_string(), invitations, _stop: stop }
 }
 
 fn request() -> Vec<u8> {
@@ -86,7 +93,7 @@ async fn redeem(token: &JoinToken, request: &[u8]) -> Result<v1::RedeemResponse,
     let channel = endpoint.connect_with_connector(Once(Some(TokioIo::new(stream)))).await;
     let channel = channel.map_err(|error| broken(error.to_string()))?;
     let (secret, request) = (token.secret().to_vec(), request.to_vec());
-    let asked = v1::RedeemRequest { node_id: token.node_id, secret, request, name: String::new() };
+    let asked = v1::RedeemRequest { node_id: token.node_id, secret, request, ..Default::default() };
     let answer = JoinClient::new(channel).redeem(asked).await;
     answer.map(tonic::Response::into_inner).map_err(|status| ApiError::from_status(&status))
 }
@@ -107,7 +114,7 @@ async fn strangers_who_say_nothing_hold_up_others_for_a_bounded_time() {
     let node = Node::start().await;
     let a_second = Duration::from_secs(1);
     let port = port(&node, Patience { handshake: a_second, call: a_second, connection: a_second }).await;
-    let (token, _) = port.joining.make(Role::Learner, &BTreeSet::from([1]), HOUR).unwrap();
+    let token = port.token().await;
     let mut silent = Vec::new();
     for _ in 0..TURNS {
         let (mut stream, _node) = connect_unknown(&port.address, token.ca).await.unwrap();
@@ -129,8 +136,8 @@ async fn strangers_who_say_nothing_hold_up_others_for_a_bounded_time() {
 async fn a_token_is_refused_where_its_id_was_added_in_another_way() {
     let node = Node::start().await;
     let port = port(&node, Patience::default()).await;
-    let (token, _) = port.joining.make(Role::Learner, &BTreeSet::from([1]), HOUR).unwrap();
-    let (next, _) = port.joining.make(Role::Learner, &BTreeSet::from([1]), HOUR).unwrap();
+    let token = port.token().await;
+    let next = port.token().await;
     assert_eq!((token.node_id, next.node_id), (2, 3));
     // Nobody answers there, so it is added and never catches up.
     let briefly = Instant::now() + Duration::from_secs(2);

@@ -62,9 +62,12 @@ impl Site {
         let with = |scheme: &str| Url::parse(&format!("{scheme}://{host}")).ok();
         let origin = match port {
             Port::Local => with("http").filter(is_loopback)?.origin(),
-            Port::Public => with(public?.scheme())
-                .map(|url| url.origin())
-                .filter(|origin| Some(origin) == public.map(Url::origin).as_ref())?,
+            Port::Public => {
+                // Debian's configuration of nginx leaves out the port.
+                let public = public?;
+                let is_ours = public.host_str() == Some(host) || with(public.scheme())?.origin() == public.origin();
+                is_ours.then(|| public.origin())?
+            }
         };
         Some(Self { origin: origin.ascii_serialization(), is_near: port == Port::Local })
     }

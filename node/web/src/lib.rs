@@ -35,7 +35,7 @@ use zyflow_machine::record::Role;
 use zyflow_sdk::Code;
 
 pub use assets::left_out;
-pub use oidc::Provider;
+pub use oidc::{ClientAuth, Identity, OidcClient, Provider};
 use refusal::Refusal;
 pub use zyflow_sdk::url::private_url;
 
@@ -85,7 +85,7 @@ pub trait Host: Send + Sync + 'static {
     /// Replaces a link by a session.
     async fn redeem(&self, link: &Credential) -> Result<AccessToken, ApiError>;
     /// A session for a person whom the provider has named, with no role above `most`.
-    async fn admit(&self, name: &str, most: Role) -> Result<AccessToken, ApiError>;
+    async fn admit(&self, user: &Identity, most: Role) -> Result<AccessToken, ApiError>;
     /// Ends a session.
     async fn sign_out(&self, session: &Credential) -> Result<(), ApiError>;
 }

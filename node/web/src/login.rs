@@ -9,14 +9,14 @@ use axum::{Extension, Json};
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use tracing::info;
+use tracing::{info, warn};
 use zyflow_crypto::AccessToken;
 use zyflow_crypto::holder::identity_of_person;
 use zyflow_machine::record::Role;
 use zyflow_sdk::Code;
 
 use crate::guard::Site;
-use crate::oidc::{Attempt, Device, Oidc, Polled};
+use crate::oidc::{Attempt, Device, Identity, Oidc, Polled};
 use crate::refusal::Refusal;
 use crate::visitor::{Cookie, Visitor};
 use crate::{Credential, SESSION_LIFE, Web};
@@ -81,6 +81,7 @@ pub(crate) struct Returned {
     state: String,
     code: Option<String>,
     error: String,
+    error_description: Option<String>,
 }
 
 pub(crate) async fn from_provider(
@@ -99,9 +100,10 @@ pub(crate) async fn from_provider(
             Refusal::new(Code::Denied, "this sign-in began too long ago, or in another browser: try again")
         })?;
         let code = returned.code.ok_or_else(|| {
-            Refusal::new(Code::Denied, format!("the provider didn't sign you in: {}", returned.error))
+            let reason = returned.error_description.unwrap_or(returned.error);
+            Refusal::new(Code::Denied, format!("the provider didn't sign you in: {reason:.500}"))
         })?;
-        admit(&web, &provider(&web)?.name_by_code(&attempt, &code, &callback(&site)).await?, Role::Admin).await
+        admit(&web, &provider(&web)?.redeem_code(&attempt, &code, &callback(&site)).await?, Role::Admin).await
     };
     let result = match session.await {
         Ok(session) => Cookie::session(&web, &site).set(&session.to_string(), SESSION_LIFE),
@@ -111,7 +113,7 @@ pub(crate) async fn from_provider(
 }
 
 pub(crate) async fn begin_device(State(web): State<Web>) -> Result<Json<Device>, Refusal> {
-    Ok(Json(provider(&web)?.begin_device().await?))
+    Ok(Json(provider(&web)?.begin_device().await.inspect_err(log_failure)?))
 }
 
 #[derive(Deserialize)]
@@ -120,21 +122,25 @@ pub(crate) struct Poll {
 }
 
 pub(crate) async fn finish_device(State(web): State<Web>, Json(poll): Json<Poll>) -> Result<Json<Value>, Refusal> {
-    Ok(Json(match provider(&web)?.poll_device(&poll.device_code).await? {
+    Ok(Json(match provider(&web)?.poll_device(&poll.device_code).await.inspect_err(log_failure)? {
         Polled::Waiting(reason) => json!({ "waiting": reason }),
         // It is handed to programs, which shouldn't change rights.
-        Polled::Named(name) => json!({ "token": admit(&web, &name, Role::Member).await?.to_string(), "name": name }),
+        Polled::Done(user) => {
+            let token = admit(&web, &user, Role::Member).await.inspect_err(log_failure)?;
+            json!({ "token": token.to_string(), "name": user.name })
+        }
     }))
 }
 
-async fn admit(web: &Web, name: &str, most: Role) -> Result<AccessToken, Refusal> {
+async fn admit(web: &Web, user: &Identity, most: Role) -> Result<AccessToken, Refusal> {
+    let name = &user.name;
     if identity_of_person(&web.cluster, name).is_none() {
         let message = format!(
             "the provider calls you `{name}`, which can't be a person's name here: ask an administrator about console.oidc.claim"
         );
         return Err(Refusal::new(Code::Denied, message));
     }
-    let session = web.host.admit(name, most).await?;
+    let session = web.host.admit(user, most).await?;
     info!(name, "signed in by the OpenID provider");
     Ok(session)
 }
@@ -149,5 +155,10 @@ fn callback(site: &Site) -> String {
 }
 
 fn problem(web: &Web, site: &Site, refusal: &Refusal) -> (axum::http::HeaderName, String) {
+    log_failure(refusal);
     Cookie::problem(web, site).set(&BASE64_URL_SAFE_NO_PAD.encode(&refusal.message), ATTEMPT_LIFE)
+}
+
+fn log_failure(refusal: &Refusal) {
+    warn!(reason = refusal.message, "an OpenID sign-in failed");
 }

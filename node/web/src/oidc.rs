@@ -3,6 +3,7 @@
 //! The provider's addresses and keys are read for each sign-in, which is rare: new keys need no care, and a node starts without the provider.
 
 mod claims;
+mod provider;
 
 use base64::prelude::{BASE64_URL_SAFE_NO_PAD, Engine as _};
 use reqwest::{RequestBuilder, Url};
@@ -14,6 +15,7 @@ use tokio::sync::Semaphore;
 use zyflow_sdk::Code;
 use zyflow_sdk::url::{failure_of, private_url};
 
+pub use self::provider::{ClientAuth, Identity, OidcClient, Provider};
 use crate::WITHIN;
 use crate::refusal::Refusal;
 
@@ -24,20 +26,6 @@ const ANSWER_BYTES_MAX: usize = 1 << 20;
 
 /// Calls of the provider at once. Anybody can cause one, so further ones are refused.
 const CALLS_MAX: usize = 32;
-
-/// An `OpenID` provider, and how its claims become names.
-pub struct Provider {
-    /// The provider, exactly as its tokens name it.
-    pub issuer: String,
-    /// What it calls the console.
-    pub client_id: String,
-    /// A public client has none.
-    pub client_secret: Option<String>,
-    /// The claim that names a person.
-    pub claim: String,
-    /// The claim has to end with `@` and this; the name is what stands before.
-    pub domain: Option<String>,
-}
 
 /// The secret of one sign-in, which the browser keeps. It is the verifier of PKCE; state and nonce follow from it.
 pub(crate) struct Attempt(pub(crate) String);
@@ -76,7 +64,7 @@ pub(crate) struct Device {
 pub(crate) enum Polled {
     /// `authorization_pending` or `slow_down`.
     Waiting(String),
-    Named(String),
+    Done(Identity),
 }
 
 #[derive(Deserialize)]
@@ -87,6 +75,8 @@ struct Discovery {
     jwks_uri: String,
     userinfo_endpoint: Option<String>,
     device_authorization_endpoint: Option<String>,
+    #[serde(default)]
+    token_endpoint_auth_methods_supported: Vec<String>,
 }
 
 #[derive(Deserialize)]
@@ -114,7 +104,7 @@ impl Oidc {
         page.query_pairs_mut().extend_pairs([
             ("response_type", "code"),
             ("scope", SCOPE),
-            ("client_id", &self.provider.client_id),
+            ("client_id", &self.provider.client.id),
             ("redirect_uri", callback),
             ("state", &attempt.state()),
             ("nonce", &attempt.nonce()),
@@ -124,7 +114,7 @@ impl Oidc {
         Ok(page)
     }
 
-    pub(crate) async fn name_by_code(&self, attempt: &Attempt, code: &str, callback: &str) -> Result<String, Refusal> {
+    pub(crate) async fn redeem_code(&self, attempt: &Attempt, code: &str, callback: &str) -> Result<Identity, Refusal> {
         let found = self.discover().await?;
         let form = [
             ("grant_type", "authorization_code"),
@@ -132,39 +122,60 @@ impl Oidc {
             ("redirect_uri", callback),
             ("code_verifier", &attempt.0),
         ];
-        let tokens = parsed(self.post(&found.token_endpoint, &form).await?)?;
-        self.name(&found, &tokens, Some(&attempt.nonce())).await
+        let client = &self.provider.client;
+        let tokens = parsed(self.post(&found, client, &found.token_endpoint, &form).await?)?;
+        self.identify(&found, client, &tokens, Some(&attempt.nonce())).await
     }
 
     pub(crate) async fn begin_device(&self) -> Result<Device, Refusal> {
-        let endpoint = self.discover().await?.device_authorization_endpoint;
+        let (found, attempt) = (self.discover().await?, Attempt::new()?);
+        let endpoint = found.device_authorization_endpoint.as_ref();
         let endpoint = endpoint.ok_or_else(|| unusable("it doesn't offer the device flow"))?;
-        parsed(self.post(&endpoint, &[("scope", SCOPE)]).await?)
+        let (challenge, mut form) = (attempt.hash(""), vec![("scope", SCOPE)]);
+        if self.provider.takes_pkce_for_devices() {
+            form.extend([("code_challenge", challenge.as_str()), ("code_challenge_method", "S256")]);
+        }
+        let device: Device = parsed(self.post(&found, self.provider.device_client(), endpoint, &form).await?)?;
+        // The caller holds the verifier, so that any node can finish the sign-in.
+        Ok(Device { code: format!("{}.{}", attempt.0, device.code), ..device })
     }
 
-    pub(crate) async fn poll_device(&self, device_code: &str) -> Result<Polled, Refusal> {
-        let found = self.discover().await?;
-        let form = [("grant_type", "urn:ietf:params:oauth:grant-type:device_code"), ("device_code", device_code)];
-        let answer = self.post(&found.token_endpoint, &form).await?;
+    pub(crate) async fn poll_device(&self, code: &str) -> Result<Polled, Refusal> {
+        let (found, client) = (self.discover().await?, self.provider.device_client());
+        let (verifier, code) = code.split_once('.').unwrap_or(("", code));
+        let mut form = vec![("grant_type", "urn:ietf:params:oauth:grant-type:device_code"), ("device_code", code)];
+        form.extend(self.provider.takes_pkce_for_devices().then_some(("code_verifier", verifier)));
+        let answer = self.post(&found, client, &found.token_endpoint, &form).await?;
         if let Some(reason @ ("authorization_pending" | "slow_down")) = answer["error"].as_str() {
             return Ok(Polled::Waiting(reason.to_owned()));
         }
-        self.name(&found, &parsed(answer)?, None).await.map(Polled::Named)
+        self.identify(&found, client, &parsed(answer)?, None).await.map(Polled::Done)
     }
 
-    async fn name(&self, found: &Discovery, tokens: &Tokens, nonce: Option<&str>) -> Result<String, Refusal> {
+    async fn identify(
+        &self,
+        found: &Discovery,
+        client: &OidcClient,
+        tokens: &Tokens,
+        nonce: Option<&str>,
+    ) -> Result<Identity, Refusal> {
         let refused = |reason: String| Refusal::new(Code::Denied, format!("you weren't signed in: {reason}"));
         let keys = self.call(self.request(reqwest::Method::GET, &found.jwks_uri)?).await?;
-        let mut said = claims::verified(&self.provider, &keys, &tokens.id_token, nonce).map_err(refused)?;
+        let token = claims::verified(&self.provider, client, &keys, &tokens.id_token, nonce).map_err(refused)?;
+        let mut name = claims::name(&self.provider, &token);
         // Some providers put little more than the subject into the token.
-        if let (Err(_), Some(endpoint)) = (claims::name(&self.provider, &said), &found.userinfo_endpoint) {
-            let more =
+        if let (Err(_), Some(endpoint)) = (&name, &found.userinfo_endpoint) {
+            let info =
                 self.call(self.request(reqwest::Method::GET, endpoint)?.bearer_auth(&tokens.access_token)).await?;
-            if more["sub"] == said["sub"] {
-                said = more;
+            if info["sub"] == token["sub"] {
+                name = claims::name(&self.provider, &info);
             }
         }
-        claims::name(&self.provider, &said).map_err(refused)
+        Ok(Identity {
+            name: name.map_err(refused)?,
+            issuer: self.provider.issuer.clone(),
+            subject: claims::subject(&token),
+        })
     }
 
     async fn discover(&self) -> Result<Discovery, Refusal> {
@@ -176,15 +187,26 @@ impl Oidc {
         Ok(found)
     }
 
-    async fn post(&self, url: &str, form: &[(&str, &str)]) -> Result<Value, Refusal> {
-        let Provider { client_id, client_secret, .. } = &self.provider;
-        let mut request = self.request(reqwest::Method::POST, url)?.form(&[form, &[("client_id", client_id)]].concat());
-        if let Some(secret) = client_secret {
-            // RFC 6749, section 2.3.1.
-            let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
-            request = request.basic_auth(encoded(client_id), Some(encoded(secret)));
+    async fn post(
+        &self,
+        found: &Discovery,
+        client: &OidcClient,
+        url: &str,
+        form: &[(&str, &str)],
+    ) -> Result<Value, Refusal> {
+        let (mut request, mut form) = (self.request(reqwest::Method::POST, url)?, form.to_vec());
+        match (&client.secret, self.provider.client_auth(&found.token_endpoint_auth_methods_supported)) {
+            (None, _) => form.push(("client_id", &client.id)),
+            (Some(secret), ClientAuth::ClientSecretPost) => {
+                form.extend([("client_id", client.id.as_str()), ("client_secret", secret)]);
+            }
+            (Some(secret), ClientAuth::ClientSecretBasic) => {
+                // RFC 6749, section 2.3.1. Okta refuses a `client_id` in the body as well.
+                let encoded = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect::<String>();
+                request = request.basic_auth(encoded(&client.id), Some(encoded(secret)));
+            }
         }
-        self.call(request).await
+        self.call(request.form(&form)).await
     }
 
     fn request(&self, method: reqwest::Method, url: &str) -> Result<RequestBuilder, Refusal> {
@@ -197,6 +219,9 @@ impl Oidc {
             .try_acquire()
             .map_err(|_| Refusal::new(Code::Overloaded, "too many people are signing in: try again"))?;
         let mut answer = request.send().await.map_err(failure_of).map_err(unusable)?;
+        if answer.status().is_server_error() {
+            return Err(unusable(format!("it answered {}", answer.status())));
+        }
         let mut body = Vec::new();
         while let Some(chunk) = answer.chunk().await.map_err(failure_of).map_err(unusable)? {
             body.extend(chunk);

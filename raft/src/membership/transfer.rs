@@ -13,6 +13,9 @@ use crate::shared::{Route, Shared};
 /// A transfer that came to nothing is tried again after this: longer than an election takes.
 const TRANSFER_RETRY: Duration = Duration::from_secs(3);
 
+/// How often a leader checks whether the target has responded.
+const RESPONSE_POLL: Duration = Duration::from_millis(5);
+
 impl Consensus {
     /// Hands leadership to another voter and waits until it leads. Leader only. While it is under way no command is
     /// accepted; those that wait go to the new leader.
@@ -44,6 +47,15 @@ impl Shared {
         }
         let late = || MembershipError::DeadlineExceeded { what: "the transfer of leadership" };
         let fatal = |error: openraft::errors::Fatal<TypeConfig>| MembershipError::Fatal(error.to_string());
+        // A leader can't take a transfer back, so the target must first show that it is alive.
+        let asked = Instant::now();
+        self.raft.trigger().heartbeat().await.map_err(fatal)?;
+        while !self.peers.responses.lock().has_responded_since(to, asked) {
+            if asked.elapsed() > self.quorum_timeout() || Instant::now() >= deadline {
+                return Err(MembershipError::Refused(format!("node {to} does not respond; the leader is unchanged")));
+            }
+            tokio::time::sleep(RESPONSE_POLL).await;
+        }
         timeout_at(deadline, self.caught_up(to)).await.map_err(|_elapsed| late())??;
         loop {
             self.raft.trigger().transfer_leader(to).await.map_err(fatal)?;

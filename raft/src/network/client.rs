@@ -16,8 +16,8 @@ use openraft::RaftNetworkV2;
 use openraft::errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::RPCOption;
 use openraft::raft::{
-    AppendEntriesRequest, AppendEntriesResponse, SnapshotResponse, StreamAppendError, StreamAppendResult,
-    TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendEntriesRequest, AppendError, AppendResult, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse,
+    VoteRequest, VoteResponse,
 };
 use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
@@ -41,6 +41,9 @@ use crate::config::millis;
 /// less than anybody wants to wait for a half-dead peer.
 const APPEND_ANSWER_DEADLINE: Duration = Duration::from_secs(3);
 
+/// A voter syncs twice before it responds, and may first have to finish other writes.
+const VOTE_ANSWER_DEADLINE: Duration = Duration::from_secs(20);
+
 /// How long heartbeats for reads share one stream. The next one passes the peer's gate anew, and goes to its newest address.
 const BEATS_SHARED: Duration = Duration::from_millis(100);
 
@@ -57,7 +60,7 @@ impl Links {
             address: node.address.clone(),
             lane,
             is_silent: false,
-            round: 0,
+            last_beat: None,
             beats: None,
         }
     }
@@ -87,8 +90,8 @@ pub(crate) struct Link {
     lane: Lane,
     /// It left the last heartbeat unanswered.
     is_silent: bool,
-    /// The round of reads at the last heartbeat.
-    round: u64,
+    /// When the last heartbeat was sent. Only reads cause heartbeats in quick succession.
+    last_beat: Option<Instant>,
     beats: Option<Beats>,
 }
 
@@ -101,29 +104,27 @@ impl Link {
         self.peers.client(self.target, &self.address, lane)
     }
 
-    /// One small call with one answer, in the time that `least` is where the node is near. An answer that comes too late still tells how far away
-    /// it is.
-    async fn call<T: Send + 'static>(
-        &self,
-        least: Duration,
-        call: impl Future<Output = Result<T, RPCError<TypeConfig>>> + Send + 'static,
+    /// Waits for the response to a call that needs no disk write, and measures the round trip.
+    async fn ping<T>(
+        &mut self,
+        call: impl Future<Output = Result<T, RPCError<TypeConfig>>>,
     ) -> Result<T, RPCError<TypeConfig>> {
-        let (peers, target, begun) = (Arc::clone(&self.peers), self.target, Instant::now());
-        let limit = peers.distances.limit(target, least);
-        let mut calling = tokio::spawn(async move {
-            let answer = timeout(ANSWER_MAX, call).await;
-            if let Ok(Ok(_)) = &answer {
-                peers.distances.hear(target, begun.elapsed(), Instant::now());
-            }
-            answer
+        let begun = Instant::now();
+        let response = self.call(ANSWER_MAX, call).await?;
+        self.peers.distances.hear(self.target, begun.elapsed(), Instant::now());
+        Ok(response)
+    }
+
+    /// Waits for the response to a call. openraft accepts late responses, so `limit` only bounds the calls in flight.
+    async fn call<T>(
+        &mut self,
+        limit: Duration,
+        call: impl Future<Output = Result<T, RPCError<TypeConfig>>>,
+    ) -> Result<T, RPCError<TypeConfig>> {
+        let target = self.target;
+        let answer = timeout(limit, call).await.unwrap_or_else(|_elapsed| {
+            Err(RPCError::Network(NetworkError::from_string(format!("node {target} did not answer in {limit:?}"))))
         });
-        let answer = match timeout(limit, &mut calling).await {
-            Ok(Ok(Ok(answer))) => answer,
-            Ok(Err(error)) => Err(RPCError::Network(NetworkError::from_string(format!("a call failed: {error}")))),
-            Ok(Ok(Err(_))) | Err(_) => {
-                Err(RPCError::Network(NetworkError::from_string(format!("node {target} did not answer in {limit:?}"))))
-            }
-        };
         match &answer {
             Ok(_) => self.peers.outages.note_answer(target),
             Err(error) => self.peers.outages.note_silence(target, error),
@@ -136,6 +137,7 @@ impl Link {
         match answer {
             Ok(response) => {
                 peers.hear(target);
+                peers.responses.lock().record(target, Instant::now());
                 Ok(response.into_inner())
             }
             Err(status) => {
@@ -151,20 +153,26 @@ impl Link {
 }
 
 /// What openraft reads of appends.
-type Results<'s> = BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>;
+type Results<'s> = BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>;
 
 impl Link {
     /// A heartbeat: one append without entries, and its answer.
-    async fn beat<'s, S>(&mut self, input: S, least: Duration) -> Result<Results<'s>, RPCError<TypeConfig>>
+    async fn beat<'s, S>(&mut self, input: S) -> Result<Results<'s>, RPCError<TypeConfig>>
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         let Some(request) = input.into_future().await.0 else { return Ok(futures::stream::empty().boxed()) };
-        let messages = messages(&self.peers, self.ends(), &request);
+        if self.peers.responses.lock().is_ahead_of_quorum(self.peers.own, self.target) {
+            return Err(RPCError::Network(NetworkError::from_string("heartbeat withheld: this leader has no quorum")));
+        }
+        let mut messages = messages(&self.peers, self.ends(), &request);
+        for message in &mut messages {
+            message.round_trip_ms = Some(millis(self.peers.distances.farthest_confirmed(&[self.target].into())));
+        }
         let (peers, target, mut client) = (Arc::clone(&self.peers), self.target, self.client(self.lane));
         let vote = request.vote;
-        let sent = peers.confirmations.stamp(vote.leader_id.term);
-        let is_for_reads = std::mem::replace(&mut self.round, sent.round) != sent.round;
+        let now = Instant::now();
+        let is_for_reads = self.last_beat.replace(now).is_some_and(|last| now - last < BEATS_SHARED);
         if let Some(old) = self.beats.take_if(|beats| beats.opened.elapsed() > BEATS_SHARED) {
             old.close();
         }
@@ -186,17 +194,14 @@ impl Link {
                 let opened = client.append(Request::new(futures::stream::iter(messages).chain(later))).await;
                 let replies = opened.map_err(|status| unreachable(target, &status))?.into_inner();
                 let answers = Answers { peers: Arc::clone(&peers), target, vote, replies, flow: Arc::default() };
-                Beats { more, answers, opened: sent.at }
+                Beats { more, answers, opened: now }
             };
             beats.answers.flow.send(&peers, count);
             let answer = beats.answers.receive().await?;
-            if let Some(Ok(_) | Err(StreamAppendError::Conflict(_))) = answer {
-                peers.confirmations.hear(target, sent);
-            }
             let goes_on = matches!(answer, Some(Ok(_))) && !beats.more.is_closed();
             Ok((answer, goes_on.then_some(beats)))
         };
-        let answer = self.call(least, calling).await;
+        let answer = self.ping(calling).await;
         if std::mem::replace(&mut self.is_silent, answer.is_err()) && answer.is_ok() {
             self.peers.returned.notify_one();
         }
@@ -232,6 +237,7 @@ fn messages(peers: &Peers, ends: Ends, request: &AppendEntriesRequest<TypeConfig
     for message in &mut messages {
         message.promise_level = peers.levels.asked();
         message.members = peers.log_ends.all();
+        message.write_obstacle.clone_from(&peers.leader_obstacle.lock());
     }
     messages
 }
@@ -252,25 +258,13 @@ impl RaftNetworkV2<TypeConfig> for Link {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
-        let last = request.entries.last().map(|entry| entry.log_id).or(request.prev_log_id);
-        let limit = option.soft_ttl();
-        let input = futures::stream::iter([request]);
-        let answered = timeout(limit, async {
-            let mut answers = self.stream_append(input, option).await?;
-            let mut newest = None;
-            while let Some(answer) = answers.next().await {
-                newest = Some(answer?);
-            }
-            newest.ok_or_else(|| RPCError::Network(NetworkError::from_string("the stream ended without an answer")))
-        });
-        let result = answered.await.map_err(|_elapsed| {
-            RPCError::Network(NetworkError::from_string(format!("no answer to an append in {limit:?}")))
-        })??;
-        Ok(match result {
-            Ok(matching) if matching != last => AppendEntriesResponse::PartialSuccess(matching),
-            other => other.into(),
-        })
+    ) -> Result<AppendResult<TypeConfig>, RPCError<TypeConfig>> {
+        let mut answers = self.stream_append(futures::stream::iter([request]), option).await?;
+        let mut newest = None;
+        while let Some(answer) = answers.next().await {
+            newest = Some(answer?);
+        }
+        newest.ok_or_else(|| RPCError::Network(NetworkError::from_string("the stream ended without an answer")))
     }
 
     fn stream_append<'s, S>(
@@ -279,14 +273,14 @@ impl RaftNetworkV2<TypeConfig> for Link {
         option: RPCOption,
     ) -> BoxFuture<
         's,
-        Result<BoxStream<'s, Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
+        Result<BoxStream<'s, Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>>, RPCError<TypeConfig>>,
     >
     where
         S: Stream<Item = AppendEntriesRequest<TypeConfig>> + Send + Unpin + 'static,
     {
         Box::pin(async move {
             if self.lane == Lane::Pulse {
-                return self.beat(input, option.soft_ttl()).await;
+                return self.beat(input).await;
             }
             let flow = Arc::new(Flow::default());
             let (ends, peers, sent) = (self.ends(), Arc::clone(&self.peers), Arc::clone(&flow));
@@ -326,26 +320,24 @@ impl RaftNetworkV2<TypeConfig> for Link {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = wire::vote_message(self.ends(), &request, self.peers.log_ends.of(self.target));
-        self.peers.note_campaign();
         let (peers, target, mut client) = (Arc::clone(&self.peers), self.target, self.client(Lane::Pulse));
         let calling = async move { Self::hear(&peers, target, client.vote(message).await) };
-        let reply = self.call(option.soft_ttl(), calling).await?;
+        let reply = self.call(VOTE_ANSWER_DEADLINE, calling).await?;
         self.read(wire::vote_response(&reply))
     }
 
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = wire::vote_message(self.ends(), &request, self.peers.log_ends.of(self.target));
-        self.peers.note_campaign();
         let (peers, target, mut client) = (Arc::clone(&self.peers), self.target, self.client(Lane::Pulse));
         let calling = async move { Self::hear(&peers, target, client.pre_vote(message).await) };
-        let reply = self.call(option.soft_ttl(), calling).await?;
+        let reply = self.ping(calling).await?;
         self.read(wire::vote_response(&reply))
     }
 
@@ -384,12 +376,12 @@ impl RaftNetworkV2<TypeConfig> for Link {
     async fn transfer_leader(
         &mut self,
         request: TransferLeaderRequest<TypeConfig>,
-        option: RPCOption,
+        _option: RPCOption,
     ) -> Result<TransferLeaderResponse<TypeConfig>, RPCError<TypeConfig>> {
         let message = wire::transfer_message(self.ends(), &request);
         let (peers, target, mut client) = (Arc::clone(&self.peers), self.target, self.client(Lane::Pulse));
         let calling = async move { Self::hear(&peers, target, client.transfer_leader(message).await) };
-        let reply = self.call(option.soft_ttl(), calling).await?;
+        let reply = self.call(ANSWER_MAX, calling).await?;
         self.read(wire::transfer_response(&request, &reply))
     }
 }
@@ -425,7 +417,7 @@ impl Answers {
     /// One step of the stream; it ends with its first error.
     async fn next(
         answers: Option<Self>,
-    ) -> Option<(Result<StreamAppendResult<TypeConfig>, RPCError<TypeConfig>>, Option<Self>)> {
+    ) -> Option<(Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>, Option<Self>)> {
         let mut answers = answers?;
         match answers.receive().await {
             Ok(None) => None,
@@ -437,7 +429,7 @@ impl Answers {
         }
     }
 
-    async fn receive(&mut self) -> Result<Option<StreamAppendResult<TypeConfig>>, RPCError<TypeConfig>> {
+    async fn receive(&mut self) -> Result<Option<AppendResult<TypeConfig>>, RPCError<TypeConfig>> {
         let reply = loop {
             let owed = self.flow.sent.load(Ordering::Relaxed);
             match timeout(APPEND_ANSWER_DEADLINE, self.replies.message()).await {
@@ -464,13 +456,13 @@ impl Answers {
         match &result {
             Ok(Some(matching)) => self.peers.log_ends.hear(self.target, &self.vote, matching.index),
             // To openraft that can't happen, and it would end. A node of an older release doesn't notice by itself that it has lost its data.
-            Err(StreamAppendError::Conflict(at))
+            Err(AppendError::Conflict { log_id: at, hint: _ })
                 if self.peers.log_ends.contradict(self.target, &self.vote, at.index) =>
             {
                 let reason = format!("node {} lacks entry {} of the log, which it had", self.target, at.index);
                 return Err(RPCError::Unreachable(Unreachable::from_string(reason)));
             }
-            Ok(None) | Err(StreamAppendError::Conflict(_) | StreamAppendError::HigherVote(_)) => {}
+            Ok(None) | Err(AppendError::Conflict { .. } | AppendError::HigherVote(_)) => {}
         }
         self.peers.hear_follower(self.target, reply.clock_ms, reply.has_room);
         self.peers.levels.hear(self.target, reply.level.as_ref());

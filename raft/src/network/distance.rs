@@ -1,7 +1,4 @@
-//! How long the other nodes take to answer, and how long they may.
-//!
-//! What openraft gives a call is right for one building. A call gets that and twice what its node took lately, so it is as quick to notice a silent
-//! node there as it can be, and patient across the earth.
+//! Measures the round trip to each peer, so that timeouts fit both a local network and distant nodes.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -53,6 +50,12 @@ impl Distances {
         } else {
             (answers.lasting, *since, *quickest) = (took.min(*quickest), now, took);
         }
+    }
+
+    /// Replaces all measurements with the leader's. A follower makes no calls that would keep its own up to date.
+    pub(crate) fn adopt(&self, leader: NodeId, round_trip: Duration) {
+        let answers = Answers { last: [round_trip].into(), round: None, lasting: round_trip };
+        *self.known.lock() = [(leader, answers)].into();
     }
 
     /// How long a node takes to answer.

@@ -16,12 +16,13 @@ use tonic::transport::{Channel, Endpoint, Uri};
 use tracing::{error, warn};
 use zyflow_storage::types::{NodeId, Vote};
 
-use super::confirmations::Confirmations;
 use super::distance::Distances;
 use super::gate;
 use super::outages::Outages;
 use super::pacing::Committed;
+use super::proto::AppendRequest;
 use super::proto::peer_client::PeerClient;
+use super::quorum::Responses;
 use super::wire::MESSAGE_BYTES_MAX;
 use crate::clock::{Clock, PeerClocks};
 use crate::error::Reach;
@@ -78,7 +79,9 @@ pub(crate) struct Peers {
     pub(crate) clock: Arc<dyn Clock>,
     pub(crate) clocks: PeerClocks,
     pub(crate) committed: Committed,
-    pub(crate) confirmations: Confirmations,
+    pub(crate) responses: Mutex<Responses>,
+    /// Why the leader, which may be this node, can't commit writes.
+    pub(crate) leader_obstacle: Mutex<Option<String>>,
     pub(crate) levels: Levels,
     pub(crate) log_ends: LogEnds,
     log: Arc<dyn LogWatch>,
@@ -94,10 +97,6 @@ pub(crate) struct Peers {
     room: Mutex<BTreeMap<NodeId, (Option<bool>, Instant)>>,
     /// When a majority last answered each that leads, as far as it says so; this node's own too, while it leads.
     quorum_acked: Mutex<BTreeMap<NodeId, Instant>>,
-    /// Which node was last heard to lead, and when.
-    leader: Mutex<Option<(NodeId, Instant)>>,
-    /// When this node last asked others for their votes.
-    campaign: Mutex<Option<Instant>>,
     /// Told when a node answers again that had left a heartbeat of this one unanswered.
     pub(crate) returned: Notify,
     /// Where the members are, by the newest membership: openraft keeps calling a member of long standing where it used to be.
@@ -121,7 +120,8 @@ impl Peers {
             clock,
             clocks: PeerClocks::default(),
             committed: Committed::default(),
-            confirmations: Confirmations::default(),
+            responses: Mutex::default(),
+            leader_obstacle: Mutex::default(),
             levels: Levels::default(),
             log_ends: LogEnds::default(),
             log,
@@ -134,8 +134,6 @@ impl Peers {
             heard: Mutex::new(BTreeMap::new()),
             room: Mutex::new(BTreeMap::new()),
             quorum_acked: Mutex::new(BTreeMap::new()),
-            leader: Mutex::default(),
-            campaign: Mutex::default(),
             returned: Notify::new(),
             addresses: Mutex::new(BTreeMap::new()),
             out_of_service,
@@ -169,31 +167,20 @@ impl Peers {
     }
 
     /// Notes what a leader says of itself in an append.
-    pub(crate) fn hear_leader(&self, node: NodeId, clock_ms: u64, quorum_silence_ms: Option<u64>) {
-        self.hear_clock(node, clock_ms);
-        *self.leader.lock() = Some((node, Instant::now()));
-        let silence = quorum_silence_ms.map(Duration::from_millis);
+    pub(crate) fn hear_leader(&self, node: NodeId, append: &AppendRequest) {
+        self.hear_clock(node, append.clock_ms);
+        let silence = append.quorum_silence_ms.map(Duration::from_millis);
         self.note_quorum(node, silence.and_then(|silence| Instant::now().checked_sub(silence)));
-    }
-
-    /// Which node was last heard to lead, and when.
-    pub(crate) fn last_leader(&self) -> Option<(NodeId, Instant)> {
-        *self.leader.lock()
-    }
-
-    /// Notes that this node asks others for their votes.
-    pub(crate) fn note_campaign(&self) {
-        *self.campaign.lock() = Some(Instant::now());
-    }
-
-    /// When it last did.
-    pub(crate) fn last_campaign(&self) -> Option<Instant> {
-        *self.campaign.lock()
+        self.leader_obstacle.lock().clone_from(&append.write_obstacle);
+        if let Some(round_trip) = append.round_trip_ms {
+            self.distances.adopt(node, Duration::from_millis(round_trip));
+        }
     }
 
     /// Notes what a follower says of itself in the answer to an append.
     pub(crate) fn hear_follower(&self, node: NodeId, clock_ms: u64, has_room: Option<bool>) {
         self.hear_clock(node, clock_ms);
+        self.responses.lock().record(node, Instant::now());
         self.room.lock().insert(node, (has_room, Instant::now()));
     }
 

@@ -111,7 +111,7 @@ impl PeerService {
         caller.check_vote(&request.vote, true)?;
         self.shared.peers.log_ends.learn(&message.members);
         self.shared.check_log_end(self.shared.peers.log_ends.of(message.to))?;
-        self.shared.peers.hear_leader(caller.node(), message.clock_ms, message.quorum_silence_ms);
+        self.shared.peers.hear_leader(caller.node(), message);
         self.shared.peers.levels.ask(message.promise_level);
         Ok(request)
     }
@@ -125,7 +125,8 @@ impl PeerService {
         let message = request.into_inner();
         let checked = || {
             caller.check_ends(message.from, message.to)?;
-            let request = wire::vote_request(&message)?;
+            let own_vote = self.shared.raft.server_metrics().borrow_watched().vote;
+            let request = wire::vote_request(&message, own_vote)?;
             caller.check_vote(&request.vote, false)?;
             self.shared.check_log_end(message.had)?;
             let candidates = request.last_log_id.as_ref().map(|last| last.index);

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use openraft::raft::{
-    AppendEntriesRequest, StreamAppendError, StreamAppendResult, TransferLeaderError, TransferLeaderRequest,
+    AppendEntriesRequest, AppendError, AppendResult, TransferLeaderError, TransferLeaderRequest,
     TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use tonic::Status;
@@ -145,26 +145,22 @@ pub(crate) fn append_of(message: &proto::AppendRequest) -> Result<AppendEntriesR
     Ok(AppendEntriesRequest { vote: vote_of(&message.vote)?, prev_log_id, entries, leader_commit })
 }
 
-pub(crate) fn append_reply(
-    result: &StreamAppendResult<TypeConfig>,
-    clock_ms: u64,
-    has_room: bool,
-) -> proto::AppendReply {
+pub(crate) fn append_reply(result: &AppendResult<TypeConfig>, clock_ms: u64, has_room: bool) -> proto::AppendReply {
     use proto::append_reply::Result as Reply;
     let result = match result {
         Ok(matching) => Reply::Matching(optional_bytes(matching.as_ref())),
-        Err(StreamAppendError::Conflict(at)) => Reply::Conflict(log_id_bytes(at)),
-        Err(StreamAppendError::HigherVote(vote)) => Reply::HigherVote(vote_bytes(vote)),
+        Err(AppendError::Conflict { log_id: at, hint: _ }) => Reply::Conflict(log_id_bytes(at)),
+        Err(AppendError::HigherVote(vote)) => Reply::HigherVote(vote_bytes(vote)),
     };
     proto::AppendReply { result: Some(result), clock_ms, has_room: Some(has_room), ..proto::AppendReply::default() }
 }
 
-pub(crate) fn append_result(reply: &proto::AppendReply) -> Result<StreamAppendResult<TypeConfig>, WireError> {
+pub(crate) fn append_result(reply: &proto::AppendReply) -> Result<AppendResult<TypeConfig>, WireError> {
     use proto::append_reply::Result as Reply;
     Ok(match reply.result.as_ref().ok_or(WireError::Missing("the result of an append"))? {
         Reply::Matching(matching) => Ok(optional_of(matching)?),
-        Reply::Conflict(at) => Err(StreamAppendError::Conflict(log_id_of(at)?)),
-        Reply::HigherVote(vote) => Err(StreamAppendError::HigherVote(vote_of(vote)?)),
+        Reply::Conflict(at) => Err(AppendError::Conflict { log_id: log_id_of(at)?, hint: None }),
+        Reply::HigherVote(vote) => Err(AppendError::HigherVote(vote_of(vote)?)),
     })
 }
 
@@ -175,14 +171,16 @@ pub(crate) fn vote_message(ends: Ends, request: &VoteRequest<TypeConfig>, had: O
         to: ends.to,
         vote: vote_bytes(&request.vote),
         last: optional_bytes(request.last_log_id.as_ref()),
-        transfer: request.leadership_transfer,
+        transfer: request.leadership_transfer_from.is_some(),
         had,
     }
 }
 
-pub(crate) fn vote_request(message: &proto::VoteRequest) -> Result<VoteRequest<TypeConfig>, WireError> {
-    let mut request = VoteRequest::new(vote_of(&message.vote)?, optional_of(&message.last)?);
-    request.leadership_transfer = message.transfer;
+/// `own` is the receiver's vote. A transfer is authorized by the only leader of the term before the candidate's.
+pub(crate) fn vote_request(message: &proto::VoteRequest, own: Vote) -> Result<VoteRequest<TypeConfig>, WireError> {
+    let mut request = VoteRequest::<TypeConfig>::new(vote_of(&message.vote)?, optional_of(&message.last)?);
+    let is_successor = request.vote.leader_id.term.checked_sub(1) == Some(own.leader_id.term);
+    request.leadership_transfer_from = (message.transfer && is_successor).then_some(own);
     Ok(request)
 }
 

@@ -6,11 +6,8 @@ use std::sync::Arc;
 use futures::StreamExt;
 use futures::future::BoxFuture;
 use futures::stream::{BoxStream, FuturesUnordered};
-use openraft::alias::WatchReceiverOf;
-use openraft::async_runtime::watch::WatchReceiver;
 use openraft::errors::{ClientWriteError, Fatal};
-use openraft::metrics::RaftServerMetrics;
-use openraft::raft::WriteResult;
+use openraft::raft::{WriteOption, WriteResult};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tracing::{debug, error};
@@ -26,6 +23,7 @@ use super::{
 };
 use crate::error::{Fate, ProposeError};
 use crate::handover::HANDOVER_DEADLINE;
+use crate::leadership::Leadership;
 use crate::shared::{Route, Shared, stopped};
 
 /// The task that owns every proposal of this node between its caller and the log or the leader.
@@ -92,7 +90,7 @@ impl Proposer {
 
     /// Runs until the node stops.
     pub(crate) async fn run(mut self) {
-        let mut leadership = self.shared.raft.server_metrics();
+        let mut leadership = self.shared.leadership();
         loop {
             let event = self.next_event(&mut leadership).await;
             match event {
@@ -124,10 +122,7 @@ impl Proposer {
         }
     }
 
-    async fn next_event(
-        &mut self,
-        leadership: &mut WatchReceiverOf<TypeConfig, RaftServerMetrics<TypeConfig>>,
-    ) -> Event {
+    async fn next_event(&mut self, leadership: &mut Leadership) -> Event {
         let now = Instant::now();
         let deadline = self.waiting.iter().map(|proposal| proposal.ticket.deadline).min();
         let rest = self.rest_until.filter(|_| !self.waiting.is_empty());
@@ -300,7 +295,7 @@ impl Proposer {
             }
             passed_on += batches.iter().map(|batch| batch.tickets.len()).sum::<usize>();
             let payloads: Vec<_> = batches.iter().map(|batch| batch.payload.clone()).collect();
-            match self.shared.raft.client_write_many(payloads).await {
+            match self.shared.raft.client_write_many(payloads, WriteOption::default()).await {
                 Ok(results) => {
                     let began = Instant::now();
                     self.writes.push(Box::pin(async move { Written { began, back: settle(results, batches).await } }));

@@ -139,6 +139,20 @@ async fn leadership_is_handed_over() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_transfer_to_a_dead_node_leaves_the_leader_in_place() {
+    let mut cluster = Cluster::start_with(steady).await;
+    let (leader, (dead, _other)) = (cluster.leader().await, cluster.followers().await);
+    let term = cluster.node(leader).status().term;
+    cluster.settle().await;
+    cluster.halt(dead).await;
+    cluster.accept(leader, project("before")).await;
+    let error = cluster.node(leader).consensus().transfer_leader(dead, soon()).await.unwrap_err();
+    assert!(error.to_string().contains("does not respond"), "{error}");
+    cluster.accept(leader, project("after")).await;
+    assert_eq!(cluster.node(leader).status().term, term);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leader_that_stops_hands_over_first() {
     let mut cluster = Cluster::start_with(steady).await;
     let leader = cluster.leader().await;

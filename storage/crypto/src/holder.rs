@@ -35,6 +35,8 @@ pub struct Holder {
     pub identity: Identity,
     /// What people call them: letters, digits and `. _ -`.
     pub name: String,
+    /// SHA-256 of the public key, which identifies the device across renewals.
+    pub key: [u8; 32],
 }
 
 /// The holder of a DER certificate.
@@ -49,7 +51,8 @@ pub fn holder_of(cert_der: &[u8]) -> Result<Holder, IdentityError> {
         names.next().and_then(|name| name.as_str().ok())
     });
     let name = name_of(&identity, common_name.unwrap_or_default());
-    Ok(Holder { identity, name })
+    let key = certificate.map(|(_, parsed)| Sha256::digest(&parsed.public_key().subject_public_key.data).into());
+    Ok(Holder { identity, name, key: key.unwrap_or_default() })
 }
 
 /// The holder of the certificate in a PEM file.

@@ -47,7 +47,9 @@ pub use key_file::{
 };
 pub use key_store::{KeyStore, KeyStoreError};
 pub use local::{LocalKey, LocalKeyError};
-pub use private_file::{PrivateFileError, read as read_private_file};
+pub use private_file::{
+    PrivateFileError, create as create_private_file, read as read_private_file, read_shared as read_group_file,
+};
 pub use random::RandomError;
 pub use tls::{
     AcceptError, Accepted, Acceptor, Called, ConnectError, Connector, SERVER_NAME, TlsError, TlsFiles, TlsMaterial,

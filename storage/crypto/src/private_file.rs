@@ -93,8 +93,19 @@ pub enum PrivateFileError {
 ///
 /// # Errors
 /// It isn't there, others may use it, or it is no file.
-#[expect(clippy::missing_panics_doc, reason = "a constant of 64 KiB fits in 64 bits")]
 pub fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, PrivateFileError> {
+    read_if(path, |mode| is_private(path, mode))
+}
+
+/// Like [`read`], but the file's group may read it too, as with the token that Vault Agent writes.
+///
+/// # Errors
+/// As [`read`].
+pub fn read_shared(path: &Path) -> Result<Zeroizing<Vec<u8>>, PrivateFileError> {
+    read_if(path, |mode| is_private(path, mode & !0o040))
+}
+
+fn read_if(path: &Path, allows: impl Fn(u32) -> bool) -> Result<Zeroizing<Vec<u8>>, PrivateFileError> {
     let at = || path.to_owned();
     // Asked before opening, since opening a pipe would wait for its writer.
     let found = fs::metadata(path).map_err(|source| PrivateFileError::Open { path: at(), source })?;
@@ -104,7 +115,7 @@ pub fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, PrivateFileError> {
     let file = File::open(path).map_err(|source| PrivateFileError::Open { path: at(), source })?;
     // Asked of the open file: the mode is that of the bytes that are read.
     let metadata = file.metadata().map_err(|source| PrivateFileError::Read { path: at(), source })?;
-    if let Some(mode) = mode(&metadata).filter(|mode| !is_private(path, *mode)) {
+    if let Some(mode) = mode(&metadata).filter(|mode| !allows(*mode)) {
         return Err(PrivateFileError::Mode { path: at(), mode });
     }
     // Reserved at once: a buffer that grows leaves copies of the secret behind.
@@ -134,7 +145,10 @@ fn is_private(path: &Path, mode: u32) -> bool {
 }
 
 /// Makes a secret file with mode 0600: whole and synced, or not at all; never in place of another.
-pub(crate) fn create(path: &Path, contents: &[u8]) -> Result<(), PrivateFileError> {
+///
+/// # Errors
+/// If the file exists or can't be written.
+pub fn create(path: &Path, contents: &[u8]) -> Result<(), PrivateFileError> {
     Staged::new(path, contents).and_then(Staged::create).map_err(|source| write_error(path, source))
 }
 

@@ -39,6 +39,7 @@ mod acceptor;
 mod connector;
 mod error;
 mod joining;
+mod proxy;
 mod unfinished;
 mod validity;
 

@@ -441,6 +441,20 @@ pub enum TaskField {
 }
 
 impl TaskField {
+    /// Applies `edit` to each free text in the value.
+    #[doc(hidden)]
+    pub fn edit_texts(&mut self, edit: &dyn Fn(&mut String)) {
+        match self {
+            Self::Assignee(Some(text)) | Self::Note(text) => edit(text),
+            Self::Labels(set) | Self::Requirements(set) => {
+                let mut texts = Vec::from_iter(std::mem::take(set));
+                texts.iter_mut().for_each(edit);
+                set.extend(texts);
+            }
+            Self::Assignee(None) | Self::Status(_) | Self::Priority(_) | Self::Due(_) | Self::BlockedBy(_) => {}
+        }
+    }
+
     /// Its name, as in conflicts and stale answers.
     #[must_use]
     pub fn name(&self) -> &'static str {

@@ -26,6 +26,11 @@ pub fn evolve(event: Event, current: Option<&Stored>) -> Result<RowChange, Misfi
     let at = event.id.revision();
     let record = match (created(&event.fact, at), current) {
         (Some(record), None) => Some(record),
+        // Since level 5, this renames a project, changes its patterns or restores it.
+        (Some(Record::Project(new)), Some(Stored { kind: RowKind::Project, record: old, .. })) => {
+            let policy = if let Some(Record::Project(old)) = old { old.policy.clone() } else { Field::default() };
+            Some(Record::Project(Project { policy, ..new }))
+        }
         (Some(record), Some(Stored { record: Some(before), .. })) if is_said_anew(before, &record) => Some(record),
         (None, Some(Stored { record: Some(record), .. })) => changed(record, &event.fact, at).ok_or(misfit)?.live(),
         (None, Some(gone)) => Some(revived(gone, &event.fact, at).ok_or(misfit)?),
@@ -137,7 +142,7 @@ fn revived(gone: &Stored, fact: &Fact, at: Revision) -> Option<Record> {
 /// What becomes of a live record; `None` where the fact isn't about such a one.
 fn changed(record: &Record, fact: &Fact, at: Revision) -> Option<Fate> {
     match (record, fact) {
-        (Record::Change(_), Fact::ChangeDeleted)
+        (Record::Change(_) | Record::Project(_), Fact::ChangeDeleted)
         | (Record::Block(_), Fact::BlockDeleted)
         | (Record::Point(_), Fact::PointRemoved) => Some(Fate::Gone),
         (Record::Block(block), fact) => {

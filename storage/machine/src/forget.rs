@@ -120,7 +120,12 @@ impl Texts {
 
     pub(crate) fn clean_attached(&self, value: &mut Attached) {
         match value {
-            Attached::Settings(_) => {}
+            Attached::Redactions(_) | Attached::FileSize(_) | Attached::Project(_) => {}
+            Attached::Settings(settings) => self.clean_all(settings.original_files.iter_mut().flatten()),
+            // Its names decide who has access, so they stay.
+            Attached::Account(account) => {
+                self.clean_all(account.credentials.iter_mut().map(|device| &mut device.machine));
+            }
             Attached::Trunk(trunk) => {
                 self.clean_all(trunk.ignores.values_mut().chain([&mut trunk.repository, &mut trunk.branch]));
             }

@@ -14,6 +14,12 @@ pub const GROUP_COMMANDS_MAX: usize = 10_000;
 /// Bytes of one block (lead, mark and text): a file over 1 MiB isn't synced, and a block is at most a whole file.
 pub const BLOCK_BYTES_MAX: usize = 1 << 20;
 
+/// Bytes of a file, since level 5: checkouts read no larger one.
+pub const FILE_BYTES_MAX: usize = 1 << 20;
+
+/// Credentials of one account, including revoked devices. Each change stores all of them.
+pub const CREDENTIALS_PER_ACCOUNT_MAX: usize = 1_024;
+
 /// Bytes of all texts of one command: a whole file twice over (text and conflict values), with room for marks and leads.
 pub const COMMAND_TEXT_BYTES_MAX: usize = 4 << 20;
 

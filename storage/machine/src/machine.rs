@@ -11,7 +11,7 @@
 //! The machine holds only what isn't rows: revision, cluster time, level, when rights changed last and when something was forgotten, digest and sessions. It does no IO and never fails on what
 //! a command says; a view that can't be read is the only error, and then the machine must be thrown away.
 
-use crate::command::{Batch, Body, Command};
+use crate::command::{Batch, Body, Command, Step};
 use crate::decide::{Cause, Halt, ROLLBACK_NOT_FIRST, decide_command};
 use crate::digest::Digest;
 use crate::event::{Provenance, RowChange};
@@ -221,7 +221,8 @@ impl Machine {
             if body.forgets().is_some() {
                 self.forgotten = revision;
             }
-            if scratch.has_changed(RowKind::Principal) {
+            let mut steps = command.extension.iter().flat_map(|extension| &extension.steps);
+            if scratch.has_changed(RowKind::Principal) || steps.any(|step| matches!(step, Step::SetAccount(_))) {
                 self.rights = revision;
             }
             self.rows = self.rows.add(scratch.commit());

@@ -4,19 +4,23 @@
 //! path within the project, of a block its fractional order key, of a conflict, comment or restore its own id, of a point its name, of
 //! the one retention a constant, of a principal its name; so every lookup the machine needs is one ordered index.
 
+mod account;
 mod attachment;
 mod conflict;
 mod git;
 mod kind;
 mod principal;
+mod redactions;
 mod retention;
 mod ticket;
 
+pub use account::{Account, Credential, Grant};
 pub use attachment::{Attached, Attachment, Settings};
 pub use conflict::{CONFLICT_FIELDS, Conflict, ConflictClass, Settled, Severity};
 pub use git::{Branch, BranchId, Ending, Overlay, Trunk, TrunkFile, Work};
 pub use kind::{Kind, RowKind};
 pub use principal::{CLIENTS, ParseRoleError, Principal, RightsChange, Role, Token};
+pub use redactions::Redactions;
 pub use retention::{Keep, Retention};
 pub use ticket::{Extent, Ticket};
 
@@ -409,6 +413,15 @@ impl TaskFields {
 }
 
 impl Record {
+    /// How many bytes it adds to its file.
+    pub(crate) fn file_bytes(&self) -> usize {
+        if let Self::Block(block) = self {
+            block.lead.len() + block.mark.value.len() + block.text.value.len()
+        } else {
+            0
+        }
+    }
+
     /// What kind it is.
     #[must_use]
     pub fn kind(&self) -> RowKind {

@@ -74,6 +74,8 @@ pub(crate) struct Scratch<'v, V: View> {
     pub(crate) cycle_checks: RefCell<CycleChecks>,
     /// Tasks that this command has left closed but claimed.
     finished_with_claim: Vec<RecordId>,
+    /// The bytes that this command has added to each change.
+    growth: BTreeMap<RecordId, isize>,
     ordinal: u32,
     ordinal_at_start: u32,
     rows: &'v mut dyn Rows,
@@ -104,6 +106,7 @@ impl<'v, V: View> Scratch<'v, V> {
             level: Level::FIRST,
             cycle_checks: RefCell::default(),
             finished_with_claim: Vec::new(),
+            growth: BTreeMap::new(),
             ordinal: 0,
             ordinal_at_start: 0,
             rows,
@@ -142,6 +145,10 @@ impl<'v, V: View> Scratch<'v, V> {
         std::mem::take(&mut self.finished_with_claim)
     }
 
+    pub(crate) fn take_growth(&mut self) -> BTreeMap<RecordId, isize> {
+        std::mem::take(&mut self.growth)
+    }
+
     /// Whether the command has changed a record of this kind.
     pub(crate) fn has_changed(&self, kind: RowKind) -> bool {
         self.made[self.committed..].iter().any(|made| made.kind == kind)
@@ -152,6 +159,7 @@ impl<'v, V: View> Scratch<'v, V> {
         self.level = level;
         self.cycle_checks.take();
         self.finished_with_claim.clear();
+        self.growth.clear();
         self.provenance = Some(Arc::new(provenance));
     }
 
@@ -251,6 +259,11 @@ impl<'v, V: View> Scratch<'v, V> {
             && block.task.as_ref().is_some_and(|task| task.is_finished_with_claim())
         {
             self.finished_with_claim.push(change.id);
+        }
+        let bytes = |record: Option<&Record>| record.map_or(0, Record::file_bytes).cast_signed();
+        let growth = bytes(change.record.as_ref()) - bytes(current.and_then(|current| current.record.as_ref()));
+        if growth != 0 {
+            *self.growth.entry(change.parent).or_default() += growth;
         }
         self.put_row(change, current);
     }

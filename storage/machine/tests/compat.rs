@@ -16,9 +16,9 @@ use zyflow_machine::format::{self, FormatError};
 use zyflow_machine::id::{ClusterTime, EventId, RecordId, RequestId, Revision, SessionId};
 use zyflow_machine::outcome::{Outcome, Reject, StaleField};
 use zyflow_machine::record::{
-    Block, Change, Claim, Comment, Conflict, ConflictClass, Field, Keep, OrderKey, Point, Policy, Principal, Priority,
-    Project, Record, Restore, Retention, RightsChange, Role, Settled, SettledBy, Settlement, Status, Strategy,
-    TaskFields, Token,
+    Account, Block, Change, Claim, Comment, Conflict, ConflictClass, Credential, Field, Keep, OrderKey, Point, Policy,
+    Principal, Priority, Project, Record, Restore, Retention, RightsChange, Role, Settled, SettledBy, Settlement,
+    Status, Strategy, TaskFields, Token,
 };
 use zyflow_machine::{Digest, Level, Machine, MapView};
 
@@ -671,6 +671,15 @@ fn attachments_and_extensions() {
         Step::Configure { project: id(1, 0), implied_order: Some(false), strict_claims: None },
         Step::StartWithGit,
         Step::Git(update),
+        Step::SetAccount(Account {
+            name: text("ann"),
+            is_restricted: true,
+            credentials: vec![Credential { hash: text("06"), key: Some(text("07")), ..Credential::default() }],
+            ..Account::default()
+        }),
+        Step::EditProject { project: id(1, 0), name: Some(text("app")), files: Some(vec![text("*.md")]) },
+        Step::DeleteProject(id(1, 0)),
+        Step::PointFor(id(1, 0)),
     ];
 
     let (batch_bytes, record_bytes) = (format::encode_batch(&batch), format::encode_record(Some(&record)));

@@ -110,7 +110,7 @@ pub fn restore(
     }
     let horizon = mark.move_horizon(&replayed)?;
     let Mark { versions: marks, digest, .. } = mark;
-    let machine = Machine::begin_at(revision, time, digest, cut.level);
+    let machine = Machine::begin_at(revision, time, digest, zyflow_machine::Level::NEWEST);
     let position = Position { term: 0, leader: 0, index: revision.0 };
     let state = SavedState { position, membership: Some((position, roster(plan))), machine: machine.save().header };
     let mut versions = 0;

@@ -61,7 +61,7 @@ impl Edits {
 /// The changes whose blocks an entry edits; `None` = they are too many, or it changes other records too.
 fn edited_changes(entry: &Recorded) -> Option<BTreeSet<RecordId>> {
     let mut changes = BTreeSet::new();
-    for row in entry.outlines().iter().filter(|row| !row.is_runtime_only) {
+    for row in entry.outlines().iter().filter(|row| !row.is_runtime_only && row.kind != RowKind::Attachment) {
         changes.insert(row.parent);
         if row.kind != RowKind::Block || changes.len() > CHANGES_MAX {
             return None;

@@ -171,9 +171,9 @@ pub(crate) fn moves(fact: &Fact) -> bool {
         Fact::BlockMoved { .. }
         | Fact::ChangeMoved { .. }
         | Fact::BlockRestored { .. }
-        | Fact::ChangeRestored { .. } => true,
-        Fact::ProjectCreated { .. }
-        | Fact::PolicySet(_)
+        | Fact::ChangeRestored { .. }
+        | Fact::ProjectCreated { .. } => true,
+        Fact::PolicySet(_)
         | Fact::ChangeCreated { .. }
         | Fact::ChangeDeleted
         | Fact::BlockInserted { .. }

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use zyflow_machine::event::{Fact, Provenance};
 use zyflow_machine::id::{ClusterTime, EventId, RecordId};
-use zyflow_machine::record::{Block, CLIENTS, Principal, Record, Retention, RowKind, Status, TaskFields};
+use zyflow_machine::record::{Attached, Block, CLIENTS, Principal, Record, Retention, RowKind, Status, TaskFields};
 use zyflow_machine::view::{Stored, View};
 use zyflow_queue::Worker;
 
@@ -195,6 +195,26 @@ impl TablesView {
     /// The tables can't be read.
     pub fn points(&self) -> Result<Vec<Found>, TablesError> {
         self.live(RowKind::Point, RecordId::ROOT)
+    }
+
+    /// The points that a reader of only these projects may see: theirs, and automatic ones without author and note.
+    ///
+    /// # Errors
+    /// The tables can't be read.
+    pub fn points_among(&self, projects: Option<&BTreeSet<RecordId>>) -> Result<Vec<Found>, TablesError> {
+        let Some(projects) = projects else { return self.points() };
+        let mut visible = Vec::new();
+        for (id, mut stored) in self.points()? {
+            if let Some(Record::Point(point)) = &mut Arc::make_mut(&mut stored).record
+                && point.is_automatic
+            {
+                (point.author, point.note) = Default::default();
+            } else if Attached::project_of(self, id)?.is_none_or(|project| !projects.contains(&project)) {
+                continue;
+            }
+            visible.push((id, stored));
+        }
+        Ok(visible)
     }
 
     /// Everybody whose rights were ever spoken of, and all groups, by name.

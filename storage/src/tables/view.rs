@@ -287,13 +287,12 @@ impl TablesView {
     }
 }
 
-/// May the order of a record of that kind change while it lives? Whoever makes the first fact that renames a project or a
+/// May the order of a record of that kind change while it lives? Whoever makes the first fact that renames a
 /// point answers yes here, and writes the order in `flush.rs`.
 fn may_move(kind: RowKind) -> bool {
     match kind {
-        RowKind::Block | RowKind::Change => true,
-        RowKind::Project
-        | RowKind::Conflict
+        RowKind::Block | RowKind::Change | RowKind::Project => true,
+        RowKind::Conflict
         | RowKind::Comment
         | RowKind::Point
         | RowKind::Retention

@@ -23,12 +23,12 @@ const NODES: [NodeId; 5] = [1, 2, 3, 4, 5];
 /// Writes of which the middle one is told.
 const WRITES: usize = 21;
 /// Leaders that die, one after the other; each comes back before the next.
-const DEATHS: usize = 7;
+const DEATHS: usize = 20;
 
 pub fn run(args: std::env::Args) {
     let given: Vec<u64> = args.map(|arg| arg.parse().expect("milliseconds")).collect();
-    let round_trips = if given.is_empty() { vec![0, 100, 200, 400] } else { given };
-    println!("| round trip | a write | after a leader's death, middle of {DEATHS} | longest |\n|---|---|---|---|");
+    let round_trips = if given.is_empty() { vec![0, 160, 400] } else { given };
+    println!("| round trip | a write | after a leader's death, median of {DEATHS} | range |\n|---|---|---|---|");
     for round_trip in round_trips {
         // A cluster of its own, with its threads.
         let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build().unwrap();
@@ -64,7 +64,12 @@ async fn measure(round_trip: Duration) {
     writes.sort_unstable();
     pauses.sort_unstable();
     let (write, pause) = (writes[WRITES / 2].as_millis(), pauses[DEATHS / 2].as_millis());
-    println!("| {} ms | {write} ms | {pause} ms | {} ms |", round_trip.as_millis(), pauses[DEATHS - 1].as_millis());
+    println!(
+        "| {} ms | {write} ms | {pause} ms | {} to {} ms |",
+        round_trip.as_millis(),
+        pauses[0].as_millis(),
+        pauses[DEATHS - 1].as_millis()
+    );
     for id in NODES {
         cluster.halt(id).await;
     }

@@ -19,7 +19,7 @@ use zyflow_stdx::atomic_file;
 use super::layout::{CHOICES_FILE, Choices, loopback};
 use super::ports::free_ports;
 use super::{DevCluster, DevConfig, DevError, DevLayout, NODES_MAX, NodePorts, setting_up};
-use crate::node_config::{HttpSection, LogSection, NodeConfig, NodeSection, PortSection, TlsSection};
+use crate::node_config::{HttpSection, JoinSection, LogSection, NodeConfig, NodeSection, PortSection, TlsSection};
 
 /// The cluster's name.
 const CLUSTER: &str = "dev";
@@ -192,6 +192,21 @@ fn node_config(layout: &DevLayout, id: u64) -> Result<NodeConfig, DevError> {
     })
 }
 
+/// Gives node 1 a join port, unless it has one.
+pub(super) fn add_join_port(layout: &DevLayout) -> Result<(), DevError> {
+    let path = layout.config(1);
+    let failed = |source| DevError::File { what: "update", path: path.clone(), source };
+    let (text, ca_key) = (fs::read_to_string(&path).map_err(failed)?, layout.certs().join("ca.key"));
+    if !ca_key.exists() || !text.parse::<toml::Table>().is_ok_and(|config| !config.contains_key("join")) {
+        return Ok(());
+    }
+    let taken: Vec<_> = layout.choices.node.iter().flat_map(|ports| [ports.peer, ports.api, ports.http]).collect();
+    let port = free_ports(taken.len() + 1)?.into_iter().find(|port| !taken.contains(port)).ok_or(DevError::Ports(1))?;
+    let section = JoinSection { listen: loopback(port), advertise: loopback(port), ca_key, approve: false };
+    let section = toml::to_string(&section).map_err(std::io::Error::other).map_err(failed)?;
+    atomic_file::replace(&path, format!("{text}\n[join]\n{section}").as_bytes()).map_err(failed)
+}
+
 fn write_toml(path: &Path, value: &impl Serialize) -> Result<(), DevError> {
     let text = toml::to_string(value).map_err(std::io::Error::other);
     text.and_then(|text| atomic_file::replace_via(&path.with_extension("toml.new"), path, text.as_bytes()))
@@ -267,15 +282,7 @@ pub(super) async fn bind(cluster: &DevCluster, number: u64) -> Result<(), DevErr
     if bound.checkouts.iter().any(|checkout| checkout.path == path) {
         return Ok(());
     }
-    let request = v1::CheckoutAddRequest {
-        path,
-        project: PROJECT.to_owned(),
-        take: None,
-        policy: None,
-        convention: None,
-        folder: None,
-        only_policy: false,
-    };
+    let request = v1::CheckoutAddRequest { path, project: PROJECT.to_owned(), ..Default::default() };
     let add = |mut admin: AdminClient<_>| async move { admin.checkout_add(request).await };
     client.admin(node, CALL_DEADLINE, add).await.map_err(setting_up("bind a checkout"))?;
     Ok(())

@@ -32,6 +32,11 @@ fn description(program: &Path, places: &Places, cluster: &str) -> String {
         let text = path.display().to_string().replace('\\', "\\\\").replace('"', "\\\"");
         format!("\"{}\"", text.replace('%', "%%").replace('$', "$$"))
     };
+    // In `Environment=`, `$` has no meaning.
+    let setting = |(name, value)| {
+        ["Environment=", &word(Path::new(&format!("{name}={value}"))).replace("$$", "$"), "\n"].concat()
+    };
+    let environment: String = proxy_variables().map(setting).collect();
     format!(
         "# `zyflow agent start` writes this file.\n\
          [Unit]\n\
@@ -39,7 +44,7 @@ fn description(program: &Path, places: &Places, cluster: &str) -> String {
          \n\
          [Service]\n\
          ExecStart={} --profile {} agent run\n\
-         Restart=on-failure\n\
+         {environment}Restart=on-failure\n\
          RestartSec=5s\n\
          TimeoutStopSec=30\n\
          Nice=5\n\
@@ -51,12 +56,23 @@ fn description(program: &Path, places: &Places, cluster: &str) -> String {
     )
 }
 
+/// A service doesn't inherit the shell's environment.
+fn proxy_variables() -> impl Iterator<Item = (&'static str, String)> {
+    let names = ["HTTPS_PROXY", "https_proxy", "NO_PROXY", "no_proxy"].into_iter();
+    names.filter_map(|name| Some((name, std::env::var(name).ok().filter(|value| !value.contains('\n'))?)))
+}
+
 pub(super) fn start(program: &Path, places: &Places, cluster: &str) -> Result<(), String> {
     let (folder, name) = (folder(), unit(cluster));
     let path = folder.join(&name);
     let failed = |error: std::io::Error| format!("{}: {error}", path.display());
     fs::create_dir_all(&folder).map_err(failed)?;
-    fs::write(&path, description(program, places, cluster)).map_err(failed)?;
+    // A proxy's address can contain a password.
+    if path.exists() {
+        remove(&path)?;
+    }
+    zyflow_crypto::create_private_file(&path, description(program, places, cluster).as_bytes())
+        .map_err(|error| error.to_string())?;
     let started = systemctl(&["daemon-reload"]).and_then(|()| systemctl(&["enable", "--now", &name]));
     if started.is_err() {
         // Nothing of a service that can't be.

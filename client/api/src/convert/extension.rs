@@ -45,8 +45,14 @@ impl From<Step> for v1::Step {
                 Some(step::Step::Configure(step::Configure { project: project.to_u64(), implied_order, strict_claims }))
             }
             Step::StartWithGit => Some(step::Step::StartWithGit(v1::Nothing {})),
-            // Only nodes propose it. The receiver refuses an empty step.
-            Step::Git(_) => None,
+            Step::EditProject { project, name, files } => {
+                let files = files.map(|globs| v1::Patterns { globs });
+                Some(step::Step::EditProject(step::EditProject { project: project.to_u64(), name, files }))
+            }
+            Step::DeleteProject(project) => Some(step::Step::DeleteProject(project.to_u64())),
+            Step::PointFor(project) => Some(step::Step::PointFor(project.to_u64())),
+            // Only nodes propose these. The receiver refuses an empty step.
+            Step::Git(_) | Step::SetAccount(_) => None,
         };
         Self { step }
     }
@@ -58,6 +64,13 @@ impl TryFrom<step::Step> for Step {
     fn try_from(step: step::Step) -> Result<Self, ConvertError> {
         Ok(match step {
             step::Step::StartWithGit(_) => Self::StartWithGit,
+            step::Step::EditProject(step::EditProject { project, name, files }) => Self::EditProject {
+                project: record_id("project", project)?,
+                name,
+                files: files.map(|files| files.globs),
+            },
+            step::Step::DeleteProject(project) => Self::DeleteProject(record_id("project", project)?),
+            step::Step::PointFor(project) => Self::PointFor(record_id("project", project)?),
             step::Step::Configure(step::Configure { project, implied_order, strict_claims }) => {
                 Self::Configure { project: record_id("project", project)?, implied_order, strict_claims }
             }

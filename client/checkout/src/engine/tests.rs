@@ -134,6 +134,7 @@ impl Bench {
             root,
             project: "p".to_owned(),
             lineage: "lineage".to_owned(),
+            terms: crate::Terms::default(),
             state_dir: self.state(),
             seal: Arc::new(TestSeal),
             author: "tester".to_owned(),

@@ -87,6 +87,10 @@ pub(crate) fn become_like(new: &File, old: &File, metadata: &Metadata) -> Result
     let (uid, gid) = (metadata.uid(), metadata.gid());
     if (made.uid(), made.gid()) != (uid, gid) {
         let given = fchown(new, Some(Uid::from_raw(uid)), Some(Gid::from_raw(gid)));
+        // Only root can give a file away. One that its group may write stays writable through the group.
+        let is_shared = metadata.mode() & 0o060 == 0o060;
+        let given =
+            given.or_else(|error| if is_shared { fchown(new, None, Some(Gid::from_raw(gid))) } else { Err(error) });
         given.map_err(|_| WriteError::Owner { uid, gid })?;
     }
     copy_attributes(old, new).map_err(|error| failed("copy extended attributes")(error.into()))?;

@@ -47,11 +47,12 @@ impl Copies {
                 (None, revision)
             }
         };
-        let mut paths = BTreeSet::new();
+        let (mut paths, consent) = (BTreeSet::new(), Globs::default().with_consent(&marker.allowed));
         for (name, change, _) in cluster.paths(project)?.into_iter().filter(|(.., is_deleted)| !is_deleted) {
             if touched.as_ref().is_none_or(|touched| touched.contains(&change))
                 && let Ok(path) = FilePath::parse(&name)
                 && !path.split().1.starts_with('.')
+                && consent.is_allowed(&path)
             {
                 let text = render(cluster, change)?;
                 if is_ignored()

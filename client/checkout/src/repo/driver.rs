@@ -42,7 +42,12 @@ struct Connection<C> {
 
 impl<C: Cluster> Link for Connection<C> {
     async fn call(&self, project: &str, operation: Operation) -> std::result::Result<v1::GitResponse, ClusterError> {
-        self.cluster.git(v1::GitRequest { project: project.to_owned(), operation: Some(operation) }, &self.author).await
+        self.cluster
+            .git(
+                v1::GitRequest { project_id: None, project: project.to_owned(), operation: Some(operation) },
+                &self.author,
+            )
+            .await
     }
 }
 
@@ -130,11 +135,15 @@ impl<C: Cluster> Driver<C> {
     }
 
     async fn pass(&mut self, wishes: Wishes, is_poll: bool) -> Result<bool> {
+        let (id, project) = self
+            .cluster
+            .project(&self.config.project)?
+            .ok_or_else(|| Error::Waiting(crate::PROJECT_DELETED.to_owned()))?;
         let passes = match &mut self.passes {
             Some(passes) => passes,
             slot @ None => {
                 let (marker, link) = (
-                    Marker::create(&self.config)?,
+                    Marker::create(&self.config, self.config.terms.consent(&*self.cluster, id, &project.files)?)?,
                     Connection { cluster: Arc::clone(&self.cluster), author: self.config.author.clone() },
                 );
                 let state = link.call(&marker.project, Operation::State(v1::Nothing {})).await?;

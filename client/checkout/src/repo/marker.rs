@@ -30,6 +30,8 @@ pub struct Marker {
     pub(super) prefix: String,
     /// The git folder that all worktrees share.
     pub(super) common: PathBuf,
+    /// See [`crate::Terms::allowed`].
+    pub(super) allowed: Vec<String>,
 }
 
 impl Marker {
@@ -40,7 +42,8 @@ impl Marker {
         let (top, common) = (folder.ancestors().find(|top| top.join(".git").exists())?, common_of(&folder)?);
         fs::read_dir(common.join(FOLDER)).ok()?.find_map(|entry| {
             let text = fs::read_to_string(entry.ok()?.path()).ok()?;
-            let [project, root, clone, prefix] = text.lines().map(str::to_owned).collect::<Vec<_>>().try_into().ok()?;
+            let mut lines = text.lines().map(str::to_owned);
+            let [project, root, clone, prefix] = lines.by_ref().take(4).collect::<Vec<_>>().try_into().ok()?;
             // A copy of a clone has the marker too, but is not bound.
             (folder.starts_with(top.join(&prefix)) && common_of(root.as_ref())? == common).then(|| Self {
                 project,
@@ -48,11 +51,12 @@ impl Marker {
                 clone,
                 prefix,
                 common: common.clone(),
+                allowed: lines.collect(),
             })
         })
     }
 
-    pub(super) fn create(config: &crate::Config) -> Result<Self> {
+    pub(super) fn create(config: &crate::Config, allowed: Vec<String>) -> Result<Self> {
         let (project, root) = (config.project.clone(), config.root.clone());
         let common = common_of(&root).ok_or_else(|| {
             Error::Waiting(format!(
@@ -66,15 +70,15 @@ impl Marker {
                     marker.root.display()
                 )));
             }
-            Some(marker) if marker.project == project => return Ok(marker),
+            Some(marker) if marker.project == project && marker.allowed == allowed => return Ok(marker),
             Some(_) | None => {}
         }
         let (clone, prefix) = (
             format!("{:016x}", digest(&(&config.author, root.to_string_lossy()))),
             Plumbing::new(&root).run(&["rev-parse", "--show-prefix"])?,
         );
-        let text = format!("{project}\n{}\n{clone}\n{prefix}\n", root.display());
-        let marker = Self { project, root, clone, prefix, common };
+        let text = format!("{project}\n{}\n{clone}\n{prefix}\n{}", root.display(), allowed.join("\n"));
+        let marker = Self { project, root, clone, prefix, common, allowed };
         fs::create_dir_all(marker.common.join(FOLDER))?;
         fs::write(marker.path(), text)?;
         Ok(marker)

@@ -43,7 +43,7 @@ impl<L: Link> Session<L> {
     pub fn open(link: L, marker: Marker, state: v1::GitResponse) -> Result<Self> {
         let git = Plumbing::new(&marker.root);
         let (snapshot, record) = (Snapshot::read(&git, &marker)?, state.trunk.clone().unwrap_or_default());
-        let (globs, folders) = (Globs::new(&state.files), state.files.iter().map(|glob| literal_start(glob)).collect());
+        let (globs, folders) = selection(&state.files, &marker);
         let mut session = Self {
             link,
             marker,
@@ -71,7 +71,11 @@ impl<L: Link> Session<L> {
     }
 
     pub(super) async fn send(&mut self, operation: Operation) -> Result<()> {
-        self.state = self.link.call(&self.marker.project, operation).await?;
+        let state = self.link.call(&self.marker.project, operation).await?;
+        if state.files != self.state.files {
+            (self.globs, self.folders) = selection(&state.files, &self.marker);
+        }
+        self.state = state;
         let record = self.state.trunk.clone().unwrap_or_default();
         if record.ignores != self.record.ignores {
             self.ignores = Ignores::new(&record.ignores);
@@ -86,6 +90,10 @@ impl<L: Link> Session<L> {
     pub(super) fn is_task_file(&self, path: &str) -> bool {
         FilePath::parse(path).is_ok_and(|path| self.globs.is_file(&path))
     }
+}
+
+fn selection(files: &[String], marker: &Marker) -> (Globs, Vec<String>) {
+    (Globs::new(files).with_consent(&marker.allowed), files.iter().map(|glob| literal_start(glob)).collect())
 }
 
 fn literal_start(glob: &str) -> String {

@@ -25,7 +25,8 @@ pub(super) struct TrunkFiles {
 impl TrunkFiles {
     pub(super) fn update(&mut self, session: &Session<impl Link>) -> Result<()> {
         if let Some(commit) = session.trunk.bases.first().filter(|commit| **commit != self.commit) {
-            let blobs = session.task_files(commit)?;
+            let mut blobs = session.task_files(commit)?;
+            blobs.retain(|path, _| session.is_task_file(path));
             let new = blobs.iter().filter(|(path, id)| self.blobs.get(*path) != Some(id)).map(|(_, id)| id.as_str());
             self.problems.extend(
                 session
@@ -74,6 +75,7 @@ pub(super) fn files<'r>(
 
 pub(super) fn notes(session: &Session<impl Link>) -> Vec<String> {
     let mut notes: Vec<_> = session.trunk_status().ok().flatten().into_iter().collect();
+    notes.extend(crate::globs::consent_note(&session.state.files, &session.marker.allowed));
     notes.extend(session.snapshot.private.iter().map(|name| format!("the branch `{name}` is private")));
     for (name, report) in session.stored() {
         let is_checked_out = session.snapshot.trees.iter().any(|tree| tree.branch == name);

@@ -193,10 +193,11 @@ impl<L: Link> Session<L> {
         let new = self.task_files(&commit)?;
         let old = if is_whole { BTreeMap::new() } else { self.task_files(&self.record.commit)? };
         let changed: Vec<_> = new.iter().filter(|(path, id)| old.get(*path) != Some(id)).collect();
-        let texts = self.git.texts(changed.iter().map(|(_, id)| id.as_str()))?;
+        let texts =
+            self.git.texts(changed.iter().filter(|(path, _)| self.is_task_file(path)).map(|(_, id)| id.as_str()))?;
         let files = changed.into_iter().map(|(path, id)| v1::GitFile {
             path: path.clone(),
-            text: texts[id].clone().ok(),
+            text: self.is_task_file(path).then(|| texts[id].clone().ok()).flatten(),
             ..v1::GitFile::default()
         });
         let mut parts = batches(files.collect(), REQUEST_WEIGHT_MAX, |file| FILE_WEIGHT + file.text().len());
@@ -231,9 +232,10 @@ impl<L: Link> Session<L> {
         Ok(parts.into_iter().zip(left).zip(self.record.sequence..).map(request).collect())
     }
 
+    /// Includes the files without consent, which would otherwise count as deleted.
     pub(super) fn task_files(&self, commit: &str) -> Result<BTreeMap<String, String>> {
         let mut files = self.git.tree(commit, &self.folders)?;
-        files.retain(|path, _| self.is_task_file(path));
+        files.retain(|path, _| crate::FilePath::parse(path).is_ok_and(|path| self.globs.matches(&path)));
         Ok(files)
     }
 

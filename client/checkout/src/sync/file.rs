@@ -37,6 +37,8 @@ mod tests;
 const ENDLESS: &str = "a local program, such as a formatter, keeps reverting updates to this file: give it the \
                        same settings in all checkouts, then save the file or run `zyflow checkout rescan`";
 
+const NOT_SELECTED: &str = "no longer matches the project's file patterns, so it stays as it is";
+
 /// Doublings of the pause between tries.
 const RETRY_DOUBLINGS_MAX: u32 = 5;
 
@@ -266,7 +268,11 @@ impl File {
     /// Whether it is worth a line in the status.
     pub(super) fn is_shown(&self) -> bool {
         let is_stuck = matches!(&self.state, FileState::Unsynced(reason) if self.retries > 0 && reason != crate::status::WRITING_IS_OFF);
-        self.is_there || is_stuck || !self.record.shown.is_empty() || self.record.flight.is_some()
+        self.is_there
+            || matches!(self.state, FileState::Parked(_))
+            || is_stuck
+            || !self.record.shown.is_empty()
+            || self.record.flight.is_some()
     }
 
     /// The file may have changed. One that was closed after writing and didn't shrink is looked at once; else it must be quiet.
@@ -365,6 +371,10 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         file.is_there = stamp.is_some();
         if file.record.flight.is_some() {
             return self.fly(path);
+        }
+        if !(self.project.looked_for.matches(path) && self.project.looked_for.is_allowed(path)) {
+            file.state = FileState::Parked(NOT_SELECTED.to_owned());
+            return;
         }
         if let Some(error) = self.damaged.get(&path.hash()) {
             file.state = FileState::Parked(error.to_string());

@@ -97,6 +97,12 @@ impl<C: Cluster, H: Host> Rules<C, H> {
     /// While the cluster doesn't answer, one command knocks on its door and all other files wait as they are: whatever they are
     /// edited to meanwhile is merged in one pass once it answers.
     pub(super) fn launch(&mut self, path: &FilePath, proposal: Proposal, displaced: Option<String>, now: Instant) {
+        if let Some(file) = self.files.get_mut(path)
+            && let Some(reason) = self.refusals.reason(path, file.seen.digest)
+        {
+            file.state = FileState::Unsynced(reason);
+            return;
+        }
         let is_knocking = self.flights.offline.is_some() && self.files.is_any_asked();
         let request = if is_knocking { None } else { self.next_request() };
         let Some(request) = request else { return self.wait_for_turn(path) };
@@ -104,6 +110,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         let Proposal { body, text, ids, start } = proposal;
         let body = self.forgotten.taken_out_of(body.at_level(self.cluster.level()));
         tracing::debug!(path = path.as_str(), ?start, seq = request.seq, "edit is proposed");
+        self.refusals.proposed(path, file.seen.digest);
         file.record.flight = Some(Flight { request, body, text, ids, displaced });
         if let Err(error) = self.memory.save(path, &self.forgotten.storable(path, &file.record)) {
             file.record.flight = None;
@@ -199,6 +206,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         }
         let outcome = match result {
             Ok(outcome) => first(outcome),
+            Err(ClusterError::Refused(reason)) => return self.denied(cargo, reason, now),
             Err(error) => return self.unanswered(cargo, error.to_string(), now),
         };
         if self.flights.offline.take().is_some() {
@@ -221,6 +229,15 @@ impl<C: Cluster, H: Host> Rules<C, H> {
                 file.due_now(now);
             }
         }
+    }
+
+    /// The node refused the caller. The edit stays in the file only, so that undoing it there resumes the sync.
+    fn denied(&mut self, cargo: Cargo, reason: String, now: Instant) {
+        if let Cargo::File(path) = &cargo {
+            self.dropped(path, None, now);
+        }
+        self.unanswered(cargo, reason, now);
+        self.flights.offline = None;
     }
 
     /// The cluster doesn't answer: what was asked is asked again after a pause. Where that was a session, a file that waits for it asks.
@@ -269,7 +286,9 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             Outcome::Rejected(reject) => {
                 self.news.is_list_due = true;
                 self.dropped(path, None, now);
-                self.retry(path, refusal(path, &reject), now);
+                let reason = refusal(path, &reject);
+                self.refusals.refused(path, &reject, &reason);
+                self.retry(path, reason, now);
             }
             Outcome::Duplicate(_) => unreachable!("`land` unwraps duplicates"),
         }

@@ -12,6 +12,7 @@ use zyflow_machine::id::Revision;
 use super::Rules;
 use super::file::File;
 use super::host::{Clock as _, Disk as _, Host};
+use crate::FileState;
 use crate::base::Record;
 use crate::cluster::Cluster;
 use crate::path::FilePath;
@@ -27,6 +28,8 @@ pub(super) struct Forgotten {
     pub(super) by: Revision,
     /// All texts that were forgotten since the start. They are stored nowhere, and stand in no conflict that is recorded from here.
     pub(super) texts: Texts,
+    /// Where the texts are unknown, no version of a file from before this revision is stored.
+    cutoff: Revision,
     /// Files that have one of them in an older text, which stays in memory.
     files: BTreeSet<FilePath>,
     /// The file that had one when it was looked at last.
@@ -52,7 +55,11 @@ impl Forgotten {
 
     /// What may be stored of a file.
     pub(super) fn storable<'r>(&self, path: &FilePath, record: &'r Record) -> Cow<'r, Record> {
-        if self.files.contains(path) { record.without(&self.texts) } else { Cow::Borrowed(record) }
+        if self.files.contains(path) && !self.texts.all().is_empty() {
+            record.without(&self.texts)
+        } else {
+            record.since(self.cutoff)
+        }
     }
 }
 
@@ -66,6 +73,9 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         if self.forgotten.next.is_some_and(|next| now < next) {
             return;
         }
+        if !self.cluster.knows_forgotten_texts() {
+            return self.forget_versions(by, now);
+        }
         self.forgotten.texts = Texts::new(self.forgotten.texts.all().iter().chain(texts.all()).cloned());
         self.forgotten.waits_for = self.having(&texts);
         if self.forgotten.waits_for.is_none() && self.store_without(now) {
@@ -73,6 +83,28 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         } else {
             // From its end on: to look at many files takes its time.
             self.forgotten.next = Some(self.clock.now() + LOOK);
+        }
+    }
+
+    /// Drops every stored version from before a `forget`, and waits until each file has the cluster's text.
+    fn forget_versions(&mut self, by: Revision, now: Instant) {
+        if std::mem::replace(&mut self.forgotten.cutoff, by) != by {
+            for path in self.files.paths() {
+                if self.files.get(&path).is_some_and(|file| matches!(file.record.since(by), Cow::Owned(_))) {
+                    self.save(&path, now);
+                }
+            }
+        }
+        let is_behind =
+            |file: &File| file.known_up_to().is_some() && (file.state != FileState::Synced || file.due().is_some());
+        let file = self.files.iter().find(|(_, file)| is_behind(file)).map(|(path, _)| path.as_str().to_owned());
+        let replaced = || Some(self.disk.keep().join(self.kept.keys().next()?).display().to_string());
+        self.forgotten.waits_for =
+            file.or_else(replaced).map(|path| format!("{path} may still contain a forgotten text"));
+        if self.forgotten.waits_for.is_none() && self.news.looked_at >= by {
+            (self.forgotten.by, self.forgotten.next) = (by, None);
+        } else {
+            self.forgotten.next = Some(self.clock.now() + LOOK * 4);
         }
     }
 

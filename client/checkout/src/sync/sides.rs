@@ -28,6 +28,7 @@ pub(super) const PROJECT_RETRY: Duration = Duration::from_secs(1);
 pub(super) struct Project {
     /// `None` = there is none of that name.
     pub(super) id: Option<RecordId>,
+    pub(super) is_deleted: bool,
     pub(super) globs: Globs,
     /// The same for names as they stand in the folder: they ignore letter case where it does.
     pub(super) looked_for: Globs,
@@ -37,6 +38,7 @@ pub(super) struct Project {
     pub(super) strategies: Strategies,
     /// Changes that have no file of their own here, as the folder ignores letter case.
     pub(super) nameless: Vec<String>,
+    pub(super) consent_note: Option<String>,
 }
 
 /// What the cluster has applied here, and how much of it was looked at.
@@ -117,6 +119,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
                     // One that stands nowhere yet is new.
                     self.news.is_list_due |= paths.is_none();
                     for path in paths.into_iter().flatten() {
+                        self.refusals.clear(path);
                         if let Some(file) = self.files.get_mut(path) {
                             file.due_now(now);
                         }
@@ -141,6 +144,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
                 !document.deleted && file.record.base().is_some_and(|base| base.blocks == document.blocks)
             });
             if !is_same {
+                self.refusals.clear(path);
                 file.due_now(now);
             }
         }
@@ -149,9 +153,11 @@ impl<C: Cluster, H: Host> Rules<C, H> {
 
     /// Reads the project and its changes anew.
     pub(super) fn list(&mut self, now: Instant) -> Result<(), ClusterError> {
-        let Some((project, record)) = self.cluster.project(&self.config.project)? else {
+        let found = self.cluster.project(&self.config.project)?;
+        self.project.is_deleted = found.is_none() && self.config.terms.project_id.is_some();
+        let Some((project, record)) = found else {
             self.project.id = None;
-            self.walks.all_at(now + PROJECT_RETRY);
+            self.walks.postpone(now + PROJECT_RETRY);
             self.news.is_list_due = true;
             return Ok(());
         };
@@ -161,9 +167,11 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         }
         if self.project.id != Some(project) || self.project.files != record.files {
             self.project.id = Some(project);
-            self.project.globs = Globs::new(&record.files);
+            let allowed = self.config.terms.consent(&*self.cluster, project, &record.files)?;
+            self.project.consent_note = crate::globs::consent_note(&record.files, &allowed);
+            self.project.globs = Globs::new(&record.files).with_consent(&allowed);
             let of_names = if self.files.ignores_case() { Globs::ignoring_case } else { Globs::new };
-            self.project.looked_for = of_names(&record.files);
+            self.project.looked_for = of_names(&record.files).with_consent(&allowed);
             (self.project.globs.only, self.project.looked_for.only) = (self.host.only(), self.host.only());
             self.project.files = record.files;
             self.walks.read_all(now);
@@ -173,6 +181,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
         self.note_moves(&paths, now);
         // A live change hides deleted ones of the same path, and a later one an earlier one.
         paths.sort_by_key(|(_, change, is_deleted)| (!is_deleted, *change));
+        let mut has_changed = false;
         for (path, change, is_deleted) in paths {
             let Ok(path) = FilePath::parse(&path) else {
                 tracing::debug!(path, "a task file has an invalid path");
@@ -182,9 +191,13 @@ impl<C: Cluster, H: Host> Rules<C, H> {
                 continue;
             }
             let is_new = self.sides.set(&path, change, is_deleted);
+            has_changed |= is_new;
             if is_new && (!is_deleted || self.files.contains(&path)) {
                 self.file(&path, now).due_now(now);
             }
+        }
+        if has_changed {
+            self.retry_refused(now);
         }
         Ok(())
     }

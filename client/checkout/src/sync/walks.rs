@@ -66,6 +66,12 @@ impl Walks {
         self.at = at;
     }
 
+    /// Replaces all pending walks by a full one at `at`.
+    pub(super) fn postpone(&mut self, at: Instant) {
+        self.folders.clear();
+        self.at = at;
+    }
+
     /// Everything is walked through and read, now.
     pub(super) fn read_all(&mut self, now: Instant) {
         self.at = now;

@@ -58,6 +58,7 @@ pub(crate) async fn workstations(context: &Context) -> Result<Report> {
             "person": person,
             "machine": machine,
             "last_contact": rfc3339(contact_ms),
+            "forgotten_up_to": checkouts.iter().map(|each| each.forgotten).min(),
             "projects": checkouts.iter().map(|each| &each.project).collect::<Vec<_>>(),
             "backlog": checkouts.iter().map(|each| u64::from(each.unsynced) + u64::from(each.parked)).sum::<u64>(),
             "notes": checkouts.iter().flat_map(remarks).collect::<Vec<_>>(),

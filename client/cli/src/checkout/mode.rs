@@ -114,6 +114,7 @@ pub(super) async fn run(context: &Context, client: &Client, args: ModeArgs) -> R
         (None, _) => {
             let write = (to == Mode::Mirror).then_some(WriteArg::Off).or(args.write);
             let args = AddArgs {
+                consent: super::Consent { allow_other_files: false },
                 path: args.path,
                 project: now.project,
                 take: args.take,

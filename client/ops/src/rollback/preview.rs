@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::Serialize;
 use zyflow_machine::command::Scope;
 use zyflow_machine::id::{RecordId, Revision};
-use zyflow_machine::record::{Block, TaskFields};
+use zyflow_machine::record::{Block, Project, TaskFields};
 use zyflow_sdk::read::{Document, Read, Row};
 use zyflow_sdk::{ClientError, Code};
 
@@ -71,11 +71,16 @@ pub(super) async fn of(caller: &Caller, scope: Scope, to: Revision) -> Result<(V
     let read = |at| Read { at: Some(at), ..caller.now() };
     let (now, then) = (read(projects.revision), read(to));
     // Refused here where the revision isn't there, before anything that is missing at it could mean "made later".
-    caller.client.projects(then).await?;
+    let earlier = caller.client.projects(then).await?.value;
+    let deleted = earlier.iter().filter(|old| projects.value.iter().all(|project| project.id != old.id));
     let mut differences = Vec::new();
-    for project in projects.value {
+    for project in projects.value.iter().chain(deleted) {
         if matches!(scope, Scope::Project(wanted) if wanted != project.id) {
             continue;
+        }
+        if let Some(old) = earlier.iter().find(|old| old.id == project.id && !matches!(scope, Scope::Change(_))) {
+            let current = projects.value.iter().find(|current| current.id == old.id);
+            differences.extend(compare_project(current.map(|row| &row.record), &old.record));
         }
         let mut changes: BTreeSet<RecordId> =
             live(caller.client.changes(now, project.id).await.map(|list| list.value))?;
@@ -107,6 +112,17 @@ fn absent<T>(answer: Result<T, ClientError>) -> Result<Option<T>, Failure> {
         Err(error) if error.code() == Code::NotFound => Ok(None),
         Err(error) => Err(error.into()),
     }
+}
+
+fn compare_project(now: Option<&Project>, then: &Project) -> Option<Difference> {
+    let other = [
+        now.is_none().then(|| "the project is restored".to_owned()),
+        now.filter(|now| now.name != then.name).map(|_| format!("the name becomes {}", then.name)),
+        now.filter(|now| now.files != then.files).map(|_| format!("the patterns become {}", then.files.join(", "))),
+    ];
+    let (project, other) = (now.unwrap_or(then).name.clone(), other.into_iter().flatten().collect());
+    Some(Difference { project, change: "(settings)".to_owned(), other, ..Difference::default() })
+        .filter(|found| !found.is_none())
 }
 
 fn compare(project: &str, now: Option<&Document>, then: Option<&Document>) -> Difference {

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   the store decides       one PUT with If-None-Match: *
-//!   it ignores conditions   claim ─> is another's claim there, or the object? ─no─> PUT ─> remove the claim
+//!   it lacks conditions     claim ─> is another's claim there, or the object? ─no─> PUT ─> remove the claim
 //! ```
 //!
 //! Some stores answer a PUT with a condition as one without. Two runs would then overwrite each other's object, and both would report that it is
@@ -42,8 +42,17 @@ pub(super) async fn put(store: &dyn ObjectStore, prefix: &Key, key: &Key, object
 async fn decides(store: &dyn ObjectStore, prefix: &Key) -> Result<bool, Error> {
     let probe = prefix.clone().join(PROBE);
     for _ in 0..2 {
-        if !put_if_absent(store, &probe, PutPayload::new()).await? {
-            return Ok(true);
+        match put_if_absent(store, &probe, PutPayload::new()).await {
+            Ok(false) => return Ok(true),
+            Ok(true) => {}
+            // The library reports the status, 501 at Backblaze B2, only as text.
+            Err(error)
+                if matches!(error, Error::NotImplemented { .. })
+                    || error.to_string().replace(' ', "").contains("NotImplemented") =>
+            {
+                break;
+            }
+            Err(error) => return Err(error),
         }
     }
     Ok(false)

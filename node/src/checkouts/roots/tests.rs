@@ -20,8 +20,11 @@ impl Machine {
             fs::create_dir_all(folder.path().join(made)).unwrap();
         }
         let file = |name: &str| folder.path().join(name);
-        let roots =
-            Roots { folders: vec![file("open")], own: vec![file("open/node/data"), file("open/keys/data.key")] };
+        let roots = Roots {
+            folders: vec![file("open")],
+            own: vec![file("open/node/data"), file("open/keys/data.key")],
+            home: None,
+        };
         Self { folder, roots }
     }
 

@@ -45,12 +45,17 @@ impl Reads {
     }
 
     /// The state at that moment. A number is looked at in memory; which revision a time or a point is must be read.
-    pub(super) async fn view_at(&self, at: Option<u64>, moment: Option<v1::Moment>) -> Result<TablesView, ApiError> {
+    pub(super) async fn view_at(
+        &self,
+        sight: Sight,
+        at: Option<u64>,
+        moment: Option<v1::Moment>,
+    ) -> Result<TablesView, ApiError> {
         if moment.is_none() {
-            return view_at(&self.tables, at, None);
+            return view_at(&self.tables, &sight, at, None);
         }
         let tables = self.tables.clone();
-        self.waiting(move || view_at(&tables, at, moment)).await
+        self.waiting(move || view_at(&tables, &sight, at, moment)).await
     }
 
     /// The clock that belongs to a view: of the past, the time of its newest event, the same on every node.

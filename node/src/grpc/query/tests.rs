@@ -31,7 +31,8 @@ fn only_records_by_their_id_are_read_on_the_clusters_thread() {
     let (runtime, held) = busy();
     let here = runtime.enter();
     let answer = |query: Question| {
-        let view = reads.view_at(None, None).now_or_never().expect("the newest state needs no thread").unwrap();
+        let view =
+            reads.view_at(Sight::All, None, None).now_or_never().expect("the newest state needs no thread").unwrap();
         reads.answer((view, Sight::All), now, query, false).now_or_never()
     };
     let (project, change, task) = (project.to_u64(), change.to_u64(), tasks[0].to_u64());
@@ -57,7 +58,7 @@ fn only_records_by_their_id_are_read_on_the_clusters_thread() {
     let by_time = Moment { moment: Some(moment::Moment::TimeMs(1_000)) };
     let reads = Reads::new(fed.tables.clone());
     let view = fed.tables.view(None).unwrap();
-    assert!(reads.view_at(None, Some(by_time)).now_or_never().is_none(), "a time is looked for elsewhere");
+    assert!(reads.view_at(Sight::All, None, Some(by_time)).now_or_never().is_none(), "a time is looked for elsewhere");
     assert!(reads.clock_at(&view, true).now_or_never().is_none(), "so is the time of a revision");
     assert!(reads.clock_at(&view, false).now_or_never().is_some());
     assert!(reads.digest().now_or_never().is_none(), "the applier may have to wait");

@@ -43,7 +43,7 @@ fn parse_text(vault: &Vault, text: &str) -> Result<KeyRing, SourceError> {
 ///
 /// # Errors
 /// [`SourceError`].
-pub(super) async fn load_now(config: &Config) -> Result<KeyRing, SourceError> {
+pub(crate) async fn load_now(config: &Config) -> Result<KeyRing, SourceError> {
     let Some(vault) = &config.vault else { return load(config).await };
     parse_text(vault, &vault::text(vault).await?)
 }

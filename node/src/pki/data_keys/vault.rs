@@ -4,13 +4,14 @@
 
 use std::time::Duration;
 
-use reqwest::StatusCode;
+use reqwest::redirect::{Action, Attempt, Policy};
+use reqwest::{Method, StatusCode};
 use serde_json::Value;
 use tokio::time::sleep;
 use tracing::warn;
 use zeroize::{Zeroize, Zeroizing};
 use zyflow_crypto::tls::https_config;
-use zyflow_crypto::{PrivateFileError, TlsError, read_private_file};
+use zyflow_crypto::{PrivateFileError, TlsError, read_group_file};
 use zyflow_stdx::Backoff;
 
 use crate::config::Vault;
@@ -97,23 +98,8 @@ pub(super) async fn wait_for_text(vault: &Vault) -> Result<Zeroizing<String>, Va
 /// # Errors
 /// [`VaultError`].
 pub(super) async fn text(vault: &Vault) -> Result<Zeroizing<String>, VaultError> {
-    let contents = read_private_file(&vault.token_file)?;
-    let token = str::from_utf8(&contents).unwrap_or_default().trim();
-    if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
-        return Err(VaultError::NoToken(vault.token_file.display().to_string()));
-    }
-    let mut builder = http_client::builder(&vault.address, ANSWER_WITHIN);
-    if let Some(ca) = vault.ca.as_ref().filter(|_| !vault.address.starts_with("http:")) {
-        builder = builder.tls_backend_preconfigured(https_config(ca).map_err(VaultError::Tls)?);
-    }
-    let client = builder.build().map_err(|error| VaultError::Roots(std::io::Error::other(error)))?;
     let away = |reason: String| VaultError::Away { address: vault.address.clone(), reason };
-    let address = format!("{}/v1/{}", vault.address.trim_end_matches('/'), vault.path.trim_matches('/'));
-    let mut request = client.get(address).header("x-vault-token", token).header("x-vault-request", "true");
-    if !vault.namespace.is_empty() {
-        request = request.header("x-vault-namespace", &vault.namespace);
-    }
-    let (status, body) = http_client::send(request, ANSWER_BYTES_MAX).await.map_err(away)?;
+    let (status, body) = call(vault, Method::GET, &vault.path).await?;
     let refused =
         |advice| VaultError::Refused { address: vault.address.clone(), path: vault.path.clone(), status, advice };
     match status {
@@ -122,11 +108,47 @@ pub(super) async fn text(vault: &Vault) -> Result<Zeroizing<String>, VaultError>
         StatusCode::NOT_FOUND => {
             Err(refused("nothing is stored there; in a store of version 2 the path is MOUNT/data/NAME"))
         }
-        status if status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS => Err(away(format!(
-            "it answers {status}{}",
-            if status.as_u16() == 503 { ": it is sealed, or starting" } else { "" }
-        ))),
+        status
+            if status.is_server_error()
+                || [StatusCode::TOO_MANY_REQUESTS, StatusCode::PRECONDITION_FAILED].contains(&status) =>
+        {
+            Err(away(format!(
+                "it answers {status}{}",
+                if status.as_u16() == 503 { ": it is sealed, or starting" } else { "" }
+            )))
+        }
         _ => Err(refused("is this the address of a Vault or OpenBao server?")),
+    }
+}
+
+/// Calls the API with the token that its file holds now. A standby redirects to the active server.
+pub(super) async fn call(vault: &Vault, method: Method, path: &str) -> Result<(StatusCode, Vec<u8>), VaultError> {
+    let contents = read_group_file(&vault.token_file)?;
+    let token = str::from_utf8(&contents).unwrap_or_default().trim();
+    if token.is_empty() || !token.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)) {
+        return Err(VaultError::NoToken(vault.token_file.display().to_string()));
+    }
+    let mut builder = http_client::builder(&vault.address, ANSWER_WITHIN).redirect(Policy::custom(follow));
+    if let Some(ca) = vault.ca.as_ref().filter(|_| !vault.address.starts_with("http:")) {
+        builder = builder.tls_backend_preconfigured(https_config(ca).map_err(VaultError::Tls)?);
+    }
+    let client = builder.build().map_err(|error| VaultError::Roots(std::io::Error::other(error)))?;
+    let away = |reason: String| VaultError::Away { address: vault.address.clone(), reason };
+    let address = format!("{}/v1/{}", vault.address.trim_end_matches('/'), path.trim_matches('/'));
+    let mut request = client.request(method, address).header("x-vault-token", token).header("x-vault-request", "true");
+    if !vault.namespace.is_empty() {
+        request = request.header("x-vault-namespace", &vault.namespace);
+    }
+    http_client::send(request, ANSWER_BYTES_MAX).await.map_err(away)
+}
+
+/// Follows one temporary redirect, as Vault's own client does, but never sends the token over a network in plain text.
+fn follow(attempt: Attempt<'_>) -> Action {
+    let is_private = zyflow_web::private_url(attempt.url().as_str()).is_ok();
+    if attempt.status() == StatusCode::TEMPORARY_REDIRECT && attempt.previous().len() == 1 && is_private {
+        attempt.follow()
+    } else {
+        attempt.stop()
     }
 }
 

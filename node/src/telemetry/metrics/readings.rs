@@ -47,6 +47,10 @@ pub struct Readings {
     pub is_shared_cache_broken: bool,
     /// Those of the outside services that this node uses.
     pub breakers: Vec<Breaker>,
+    /// When a backup from this node was last stored, in seconds since 1970; 0 if never.
+    pub last_backup: u64,
+    /// The last check of the vault.
+    pub vault: crate::pki::data_keys::VaultHealth,
 }
 
 impl Readings {
@@ -125,6 +129,22 @@ impl Readings {
                 "1 if there is a leader with a quorum, otherwise 0",
                 bit(status.leader.is_some()),
             ),
+            (
+                "zyflow_backup_last_success_timestamp_seconds",
+                "When a backup from this node was last stored, or 0",
+                number(self.last_backup),
+            ),
+            (
+                "zyflow_vault_failing",
+                "1 if the vault would not give this node its data key",
+                bit(self.vault.problem.is_some()),
+            ),
+            (
+                "zyflow_vault_token_ttl_seconds",
+                "The life of the vault's token at its last renewal, or 0",
+                self.vault.token_life.unwrap_or_default().as_secs_f64(),
+            ),
+            ("zyflow_raft_can_commit", "1 if a write can commit, otherwise 0", bit(status.write_obstacle.is_none())),
             ("zyflow_log_last_index", "Last index in the log", number(status.last_log_index)),
             ("zyflow_log_committed_index", "Last index known to be committed", number(status.committed)),
             ("zyflow_applied_revision", "Last index applied in memory", number(status.applied)),

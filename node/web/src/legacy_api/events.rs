@@ -22,6 +22,9 @@ use crate::visitor::Visitor;
 /// Bytes of a message from the visitor, who has nothing to say.
 const HEARD_BYTES_MAX: usize = 4 << 10;
 
+/// Proxies close a socket that is quiet for a minute.
+const PING_INTERVAL: Duration = Duration::from_secs(20);
+
 pub(super) async fn socket(
     State(web): State<Web>,
     visitor: Visitor,
@@ -43,6 +46,10 @@ async fn tell(mut socket: WebSocket, client: &Client, mut watch: Watch) -> Optio
         let news = tokio::select! {
             news = watch.next() => news.ok()??,
             heard = socket.recv() => { heard?.ok()?; continue }
+            () = tokio::time::sleep(PING_INTERVAL) => {
+                socket.send(Message::Ping(Vec::new().into())).await.ok()?;
+                continue;
+            }
         };
         let News::Events { events, .. } = news else { continue };
         for events in events.chunk_by(|one, next| one.change == next.change) {

@@ -73,9 +73,12 @@ fn gaps_floods_and_nonsense_are_refused() {
 fn replies_travel_whole() {
     let at = LogId::new_term_index(3, 5);
     let higher = Vote::new(9, 3);
-    for result in
-        [Ok(None), Ok(Some(at)), Err(StreamAppendError::Conflict(at)), Err(StreamAppendError::HigherVote(higher))]
-    {
+    for result in [
+        Ok(None),
+        Ok(Some(at)),
+        Err(AppendError::Conflict { log_id: at, hint: None }),
+        Err(AppendError::HigherVote(higher)),
+    ] {
         assert_eq!(append_result(&append_reply(&result, 0, true)).expect("well formed"), result);
     }
     let request = TransferLeaderRequest::new(Vote::new_committed(3, 1), 2, Some(at));

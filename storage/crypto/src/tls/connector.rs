@@ -147,7 +147,9 @@ impl Connector {
         deadline: Duration,
     ) -> Result<TlsStream<TcpStream>, ConnectError> {
         let material = self.material.load_full();
-        let (stream, identity) = handshake(address, material.client_config(), deadline).await?;
+        // Replication never goes through a proxy.
+        let is_direct = material.identity().role.is_node();
+        let (stream, identity) = handshake(address, material.client_config(), deadline, is_direct).await?;
         check_server(address, identity, &material.identity().cluster, expect)?;
         Ok(stream)
     }
@@ -158,11 +160,17 @@ pub(super) async fn handshake(
     address: &str,
     config: Arc<ClientConfig>,
     deadline: Duration,
+    is_direct: bool,
 ) -> Result<(TlsStream<TcpStream>, Identity), ConnectError> {
     let at = || address.to_owned();
     let connecting = async {
         let tcp_error = |source| ConnectError::Tcp { address: at(), source };
-        let connection = TcpStream::connect(address).await.map_err(tcp_error)?;
+        let connection = if is_direct {
+            TcpStream::connect(address).await
+        } else {
+            Box::pin(super::proxy::connect(address, deadline / 2)).await
+        };
+        let connection = connection.map_err(tcp_error)?;
         connection.set_nodelay(true).map_err(tcp_error)?;
         let handshake = TlsConnector::from(config).connect(server_name(), connection);
         handshake.await.map_err(|source| ConnectError::Handshake { address: at(), source })

@@ -46,7 +46,7 @@ impl Acceptor {
 /// # Errors
 /// See [`ConnectError`].
 pub async fn connect_unknown(address: &str, ca: [u8; 32]) -> Result<(ClientStream<TcpStream>, Identity), ConnectError> {
-    let (stream, identity) = handshake(address, pinned_config(ca), CONNECT_DEADLINE).await?;
+    let (stream, identity) = handshake(address, pinned_config(ca), CONNECT_DEADLINE, false).await?;
     check_server(address, identity.clone(), &identity.cluster, None)?;
     Ok((stream, identity))
 }
@@ -71,7 +71,7 @@ pub async fn connect_without_certificate(
         address: address.to_owned(),
         source: io::Error::other(error),
     };
-    let (stream, identity) = handshake(address, config(verifier.map_err(refused)?), CONNECT_DEADLINE).await?;
+    let (stream, identity) = handshake(address, config(verifier.map_err(refused)?), CONNECT_DEADLINE, false).await?;
     check_server(address, identity, cluster, None)?;
     Ok(stream)
 }

@@ -50,4 +50,19 @@ pub enum Step {
     StartWithGit,
     /// See [`super::GitUpdate`].
     Git(super::GitUpdate),
+    /// Replaces an account. Only nodes propose it, inside [`super::Body::Checked`], which detects concurrent changes.
+    SetAccount(crate::record::Account),
+    /// Changes what is `Some`, and creates a rollback point.
+    EditProject {
+        /// The project.
+        project: RecordId,
+        /// Its new name.
+        name: Option<String>,
+        /// Its new patterns.
+        files: Option<Vec<String>>,
+    },
+    /// Deletes a project with its files, and creates a rollback point.
+    DeleteProject(RecordId),
+    /// Assigns the rollback point that the body creates to this project.
+    PointFor(RecordId),
 }

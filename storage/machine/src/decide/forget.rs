@@ -1,17 +1,22 @@
 //! Takes texts out of live records, by the facts that any other change would have; and says since when no older version has them.
 
-use super::{Decided, invalid};
+use super::{Cause, Decided, invalid};
 use crate::command::{Forget, TaskField};
 use crate::event::Fact;
 use crate::forget::{MARK, TEXT_BYTES_MIN, Texts};
 use crate::id::RecordId;
+use crate::level::Level;
 use crate::limits::{self, check};
 use crate::outcome::Reject;
-use crate::record::{Attached, Block, Record, TaskFields};
+use crate::record::{Attached, Block, Record, Redactions, TaskFields};
 use crate::scratch::Scratch;
 use crate::view::View;
 
-pub(super) fn forget<V: View>(scratch: &mut Scratch<'_, V>, asked: &Forget) -> Decided<Vec<RecordId>, V> {
+pub(super) fn forget<V: View>(
+    scratch: &mut Scratch<'_, V>,
+    cause: Cause<'_>,
+    asked: &Forget,
+) -> Decided<Vec<RecordId>, V> {
     check_texts(asked.texts.all())?;
     if asked.before >= scratch.revision() {
         return Err(invalid("only what was there before can be forgotten").into());
@@ -28,6 +33,11 @@ pub(super) fn forget<V: View>(scratch: &mut Scratch<'_, V>, asked: &Forget) -> D
             let Some(stored) = scratch.get(*id)? else { break };
             scratch.change(*id, &stored, fact)?;
         }
+    }
+    if scratch.level() >= Level(5) {
+        let mut redactions = Redactions::of(scratch.attached(RecordId::ROOT, Redactions::KEY)?);
+        redactions.add(&asked.texts, scratch.revision(), cause.now);
+        scratch.attach(RecordId::ROOT, Attached::Redactions(redactions))?;
     }
     Ok(Vec::new())
 }

@@ -9,6 +9,7 @@ mod change;
 mod claim;
 mod edit;
 mod expect;
+mod file_size;
 mod forget;
 mod git;
 mod group;
@@ -28,7 +29,7 @@ use crate::level::Level;
 use crate::limits::{self, check};
 use crate::outcome::{Outcome, Reject, StaleField};
 use crate::planted::{Bug, is_planted};
-use crate::record::{Block, KIND_TASK, Record, RightsChange, RowKind, Status, TaskFields};
+use crate::record::{Attached, Block, KIND_TASK, Record, RightsChange, RowKind, Status, TaskFields};
 use crate::scratch::Scratch;
 use crate::view::{Stored, View};
 use std::sync::Arc;
@@ -76,7 +77,7 @@ pub(crate) fn decide_command<V: View>(
     check("bytes of a worker id", cause.worker().len(), limits::NAME_BYTES_MAX)?;
     let steps = cause.extension.map_or(&[][..], |extension| &extension.steps);
     check("steps of a command", steps.len(), limits::GROUP_COMMANDS_MAX)?;
-    let created = decide(scratch, cause, body)?;
+    let mut created = decide(scratch, cause, body)?;
     for step in steps {
         match step {
             Step::Configure { project, implied_order, strict_claims } => {
@@ -90,10 +91,25 @@ pub(crate) fn decide_command<V: View>(
             }
             Step::StartWithGit => return Err(invalid("only a new project can start with a workflow").into()),
             Step::Git(update) => git::update(scratch, cause, update)?,
+            Step::SetAccount(account) => {
+                check("credentials of an account", account.credentials.len(), limits::CREDENTIALS_PER_ACCOUNT_MAX)?;
+                scratch.attach(RecordId::ROOT, Attached::Account(account.clone()))?;
+            }
+            Step::EditProject { project, name, files } => {
+                created.extend(project::edit(scratch, cause, *project, name.as_deref(), files.as_deref())?);
+            }
+            Step::DeleteProject(project) => created.push(project::delete(scratch, cause, *project)?),
+            Step::PointFor(project) if matches!(body, Body::CreatePoint { is_automatic: false, .. }) => {
+                scratch.attach(created[0], Attached::Project(*project))?;
+            }
+            Step::PointFor(_) => return Err(invalid("only a new rollback point can be assigned to a project").into()),
         }
     }
     if scratch.level() >= Level(5) {
         claim::release_finished(scratch)?;
+        // Refusing these would lose what exists elsewhere already, or keep a secret.
+        let is_exempt = matches!(body, Body::Rollback { .. } | Body::Forget(_)) || matches!(steps, [Step::Git(_)]);
+        file_size::update(scratch, !is_exempt)?;
     }
     Ok(created)
 }
@@ -149,8 +165,8 @@ fn decide<V: View>(scratch: &mut Scratch<'_, V>, cause: Cause<'_>, body: &Body) 
         Body::SetRetention { keep } => retention::set_retention(scratch, *keep),
         Body::Compact { to, time } => retention::compact(scratch, *to, *time),
         Body::SetRights { change: RightsChange::Revoked { .. }, .. } if is_planted(Bug::RightKept) => Ok(Vec::new()),
-        Body::SetRights { name, change } => rights::set_rights(scratch, name, change),
-        Body::Forget(asked) => forget::forget(scratch, asked),
+        Body::SetRights { name, change } => rights::set_rights(scratch, cause, name, change),
+        Body::Forget(asked) => forget::forget(scratch, cause, asked),
         Body::Checked { .. } => Err(invalid("what a command was checked with stands around all of it").into()),
         // The machine's own business, and refused inside of other commands.
         Body::OpenSession | Body::CloseSession | Body::RaiseLevel { .. } => Ok(Vec::new()),

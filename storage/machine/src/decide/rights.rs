@@ -1,18 +1,21 @@
 //! Who may do what: kept here, held against commands by those who propose them.
 
-use super::{Decided, check_name, invalid, known, not_found};
+use super::{Cause, Decided, check_name, invalid, known, not_found};
 use crate::event::Fact;
 use crate::id::RecordId;
+use crate::level::Level;
 use crate::limits::{self, check};
 use crate::outcome::Reject;
-use crate::record::{CLIENTS, Principal, Record, RightsChange, RowKind, Token};
+use crate::record::{Account, Attached, CLIENTS, Principal, Record, RightsChange, RowKind, Token};
 use crate::scratch::Scratch;
+use crate::signature::Signature;
 use crate::view::{Stored, View};
 use std::sync::Arc;
 
 /// Changes somebody's rights; nothing where they are so already. Gives the record where it is new.
 pub(super) fn set_rights<V: View>(
     scratch: &mut Scratch<'_, V>,
+    cause: Cause<'_>,
     name: &str,
     change: &RightsChange,
 ) -> Decided<Vec<RecordId>, V> {
@@ -42,6 +45,16 @@ pub(super) fn set_rights<V: View>(
     if after != *before {
         let fact = Fact::RightsChanged { of: name.to_owned(), change: change.clone() };
         scratch.change(found.id, &found.stored, fact)?;
+    }
+    let signature = Signature::of(cause.author);
+    if scratch.level() >= Level(5)
+        && let RightsChange::TokenMade { number, .. } = change
+        && let Some(issuer) = signature.agent.or(signature.person).filter(|issuer| *issuer != name)
+    {
+        let mut account = Account::of(name, scratch.attached(RecordId::ROOT, &Account::key(name))?);
+        account.token_issuers.retain(|number, _| after.tokens.contains_key(number));
+        account.token_issuers.insert(*number, issuer.to_owned());
+        scratch.attach(RecordId::ROOT, Attached::Account(account))?;
     }
     Ok(created)
 }

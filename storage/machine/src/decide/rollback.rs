@@ -52,6 +52,8 @@ struct Found {
     author: String,
     steps: Vec<Step>,
     stale: Vec<StaleField>,
+    /// The project that is being searched was deleted, together with the drafts of its branches.
+    restores_project: bool,
 }
 
 impl Rollback {
@@ -61,11 +63,17 @@ impl Rollback {
             return Err(invalid(ROLLBACK_NOT_FIRST).into());
         }
         let author = cause.author.to_owned();
-        let mut found = Found { at: scratch.revision(), author, steps: Vec::new(), stale: Vec::new() };
+        let mut found =
+            Found { at: scratch.revision(), author, steps: Vec::new(), stale: Vec::new(), restores_project: false };
         match self.scope {
             Scope::All => {
                 for (_, project) in scratch.children(RowKind::Project, RecordId::ROOT)? {
                     self.look_at_project(scratch, &mut found, project)?;
+                }
+                for changed in scratch.changed(RowKind::Project, RecordId::ROOT, self.to)? {
+                    if now_of(&changed).is_none() {
+                        self.look_at_project(scratch, &mut found, changed.id)?;
+                    }
                 }
             }
             Scope::Project(project) => {
@@ -105,14 +113,11 @@ impl Rollback {
 
     fn look_at_project<V: View>(&self, scratch: &Scratch<'_, V>, found: &mut Found, id: RecordId) -> Decided<(), V> {
         let now = known(scratch, RowKind::Project, id)?;
+        found.restores_project = now.record.is_none();
         if now.version.revision() > self.to {
             let changed = Changed { id, then: scratch.get_at(id, self.to)?, now };
             self.note_stale(found, &changed);
-            if let (Some(Record::Project(now)), Some(Record::Project(then))) = (now_of(&changed), then_of(&changed))
-                && now.policy.value != then.policy.value
-            {
-                found.add(&changed, vec![Fact::PolicySet(then.policy.value.clone())])?;
-            }
+            found.add(&changed, of_project(&changed))?;
         }
         let mut changes: BTreeMap<RecordId, Option<Changed>> =
             scratch.children(RowKind::Change, id)?.into_iter().map(|(_, change)| (change, None)).collect();
@@ -133,6 +138,9 @@ impl Rollback {
         let now = known(scratch, RowKind::Change, id)?;
         let then = scratch.get_at(id, self.to)?;
         if let Some(Record::Change(was)) = then.as_ref().and_then(|then| then.record.as_ref()) {
+            if known(scratch, RowKind::Project, was.project)?.record.is_none() {
+                return Err(not_found("project", was.project).into());
+            }
             let others = scratch.count(RowKind::Change, was.project)? - usize::from(now.record.is_some());
             check("changes of a project", others + 1, limits::CHANGES_PER_PROJECT_MAX)?;
             check_unique(scratch, was.project, &was.path, Some(id))?;
@@ -151,6 +159,7 @@ impl Rollback {
     ) -> Decided<(), V> {
         // Reports say what branches have now, so they are not rolled back.
         let (overlay, overlay_then) = (super::git::overlay(scratch, id)?, self.overlay_then(scratch, id)?);
+        let (overlay, overlay_then) = if found.restores_project { Default::default() } else { (overlay, overlay_then) };
         let was_on_trunk = overlay_then.is_on_trunk;
         if overlay.as_ref().is_some_and(|overlay| !overlay.is_on_trunk && !was_on_trunk) {
             return Ok(());
@@ -235,7 +244,11 @@ impl Rollback {
                 {
                     waiting.push(id);
                 }
-                scratch.change(id, &now, fact)?;
+                if let Fact::ProjectCreated { name, files } = &fact {
+                    super::project::define(scratch, id, name, files)?;
+                } else {
+                    scratch.change(id, &now, fact)?;
+                }
                 now = scratch.get(id)?.unwrap_or(now);
             }
         }
@@ -287,6 +300,19 @@ fn then_of(changed: &Changed) -> Option<&Record> {
 fn has_same_settlement(one: &Conflict, other: &Conflict) -> bool {
     let settlement = |conflict: &Conflict| conflict.settled.as_ref().map(|settled| settled.settlement.clone());
     settlement(one) == settlement(other)
+}
+
+fn of_project(changed: &Changed) -> Vec<Fact> {
+    let Some(Record::Project(then)) = then_of(changed) else { return Vec::new() };
+    let now = if let Some(Record::Project(now)) = now_of(changed) { Some(now) } else { None };
+    let mut facts = Vec::new();
+    if now.is_none_or(|now| (&now.name, &now.files) != (&then.name, &then.files)) {
+        facts.push(Fact::ProjectCreated { name: then.name.clone(), files: then.files.clone() });
+    }
+    if now.is_none_or(|now| now.policy.value != then.policy.value) {
+        facts.push(Fact::PolicySet(then.policy.value.clone()));
+    }
+    facts
 }
 
 fn of_block(changed: &Changed) -> Vec<Fact> {

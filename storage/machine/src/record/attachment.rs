@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::{Branch, Overlay, Record, RowKind, Ticket, Trunk, TrunkFile};
+use super::{Account, Branch, Overlay, Record, Redactions, RowKind, Ticket, Trunk, TrunkFile};
 use crate::id::RecordId;
 use crate::view::{Stored, View};
 
@@ -34,9 +34,32 @@ pub enum Attached {
     TrunkFile(TrunkFile),
     /// Of a change.
     Overlay(Box<Overlay>),
+    /// Of the cluster.
+    Account(Account),
+    /// Of the cluster.
+    Redactions(Redactions),
+    /// Of a large change: the bytes of its text.
+    FileSize(usize),
+    /// Of a rollback point: the project that it was created for.
+    Project(RecordId),
 }
 
 impl Attached {
+    pub(crate) const FILE_SIZE_KEY: &[u8] = b"size";
+    pub(crate) const PROJECT_KEY: &[u8] = b"project";
+
+    /// The project that a rollback point was created for.
+    ///
+    /// # Errors
+    /// If the view can't be read.
+    pub fn project_of<V: View>(view: &V, point: RecordId) -> Result<Option<RecordId>, V::Error> {
+        Ok(if let Some(Self::Project(project)) = Self::read(view, point, Self::PROJECT_KEY)? {
+            Some(project)
+        } else {
+            None
+        })
+    }
+
     /// Identifies the attachment among those of its owner.
     #[must_use]
     pub fn key(&self) -> Vec<u8> {
@@ -47,6 +70,10 @@ impl Attached {
             Self::Branch(branch) => branch.id.key(),
             Self::TrunkFile(_) => TrunkFile::KEY.to_vec(),
             Self::Overlay(_) => Overlay::KEY.to_vec(),
+            Self::Account(account) => Account::key(&account.name),
+            Self::Redactions(_) => Redactions::KEY.to_vec(),
+            Self::FileSize(_) => Self::FILE_SIZE_KEY.to_vec(),
+            Self::Project(_) => Self::PROJECT_KEY.to_vec(),
         }
     }
 
@@ -76,6 +103,8 @@ pub struct Settings {
     pub strict_claims: bool,
     /// The workflow is `git`, and not `live`.
     pub git_workflow: bool,
+    /// The patterns that the project was created with, if they were changed since.
+    pub original_files: Option<Vec<String>>,
 }
 
 impl Settings {

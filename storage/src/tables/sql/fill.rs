@@ -59,7 +59,7 @@ impl<'a> Filler<'a> {
     /// All rows of all wanted tables.
     pub(super) fn fill(mut self) -> Result<(), SqlError> {
         if self.wants(Source::Points) {
-            for (id, stored) in self.view.points()? {
+            for (id, stored) in self.view.points_among(self.among)? {
                 self.point(id, &stored)?;
             }
         }
@@ -211,8 +211,7 @@ impl<'a> Filler<'a> {
             id_of(id),
             text(&point.name),
             number(point.revision.0),
-            // It may name what is in any project.
-            text(if self.among.is_none() { &point.note } else { "" }),
+            text(&point.note),
             text(&point.author),
             number(point.time.0),
             Value::Integer(point.is_automatic.into()),

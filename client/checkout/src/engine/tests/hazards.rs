@@ -243,3 +243,24 @@ fn folders_and_state_that_cannot_be_used_are_refused() {
         assert!(matches!(error, Error::Root { .. }), "{error}");
     });
 }
+
+#[test]
+fn a_refused_file_is_not_sent_again_until_it_changes() {
+    run(async {
+        let node = one();
+        let (bench, running) = agreed(&node).await;
+        let (large, before) = ("openspec/changes/large/tasks.md", node.proposals());
+        let text = "\n".repeat(110_000);
+        bench.write_at(large, &text);
+        running.says(large, "too many blocks").await;
+        for other in [THREE, TWO, THREE] {
+            bench.write_at(large, &text);
+            set(&node, other);
+            bench.holds(other).await;
+        }
+        assert_eq!(node.proposals(), before + 1);
+        bench.write_at(large, TWO);
+        running.is(large, FileState::Synced).await;
+        running.stop().await;
+    });
+}

@@ -24,6 +24,8 @@ pub(super) struct Passes<L> {
     pub(super) watches: Watches,
     pub(super) trunk_files: TrunkFiles,
     read: BTreeMap<String, Reading>,
+    /// The project's patterns that all this was read with.
+    patterns: Vec<String>,
     /// The remote branches in the last pass.
     remote_branches: BTreeSet<String>,
     /// The record's sequence number, and since when it has had it.
@@ -43,6 +45,7 @@ impl<L: Link> Passes<L> {
     pub(super) fn new(session: Session<L>) -> Self {
         let watches = Watches::new(&session.marker.root);
         Self {
+            patterns: session.state.files.clone(),
             session,
             watches,
             trunk_files: TrunkFiles::default(),
@@ -66,6 +69,11 @@ impl<L: Link> Passes<L> {
         if is_poll {
             self.session.send(Operation::State(v1::Nothing {})).await?;
             self.read.retain(|_, reading| reading.result.is_ok());
+        }
+        if self.patterns != self.session.state.files {
+            (self.patterns, self.read, self.trunk_files) =
+                (self.session.state.files.clone(), BTreeMap::new(), TrunkFiles::default());
+            self.watches.invalidate();
         }
         if self.watches.has_git_changed {
             self.watches.update(&self.session);

@@ -89,6 +89,7 @@ impl<C: Cluster> Copy<C> {
             root: ROOT.into(),
             project: "p".to_owned(),
             lineage: "lineage".to_owned(),
+            terms: crate::Terms::default(),
             state_dir: "/s".into(),
             seal: Arc::new(TestSeal),
             author: "writer".to_owned(),
