@@ -225,10 +225,9 @@ async fn people_come_by_a_link_that_is_good_for_one_machine() -> anyhow::Result<
     let is_newest = || harness.zyflow(&["cluster", "upgrade", "--now"]).is_ok_and(|said| said.code == 0);
     until("a cluster that knows of rights", is_newest).await?;
     let all_may = "everybody with a certificate may still change all projects";
-    check(&harness.zyflow(&["invite", "carl", "--role", "reader"])?, 0, &[all_may, "zyflow auth revoke clients"]);
+    assert!(!harness.zyflow(&["invite", "carl", "--role", "reader"])?.out.contains(all_may), "the role is exact");
     // From now on a certificate alone is good for nothing.
     check(&harness.zyflow(&["auth", "revoke", "clients"])?, 0, &[]);
-    assert!(!harness.zyflow(&["invite", "carl", "--role", "reader"])?.out.contains(all_may));
     a_new_name_is_told(&harness)?;
     let link_of_ann = link(&harness, &["ann_b", "--role", "member", "--project", "demo"])?;
     let (own, other) = (harness.folder().join("ann/client.toml"), harness.folder().join("other/client.toml"));

@@ -179,7 +179,7 @@ fn what_is_expected_is_held(harness: &Harness, story: &Story) -> anyhow::Result<
     check(&expect(&["task", "move", task, "--first"], old)?, 4, &stale);
     check(&expect(&["task", "remove", task], old)?, 4, &stale);
     check(&expect(&["task", "add", CHANGE, "Too late"], old)?, 4, &stale);
-    check(&expect(&["change", "move", CHANGE, "--to", "late/tasks.md"], old)?, 4, &stale);
+    check(&expect(&["change", "move", CHANGE, "--to", "specs/late/tasks.md"], old)?, 4, &stale);
     check(&expect(&["change", "delete", CHANGE], old)?, 4, &["E-STALE"]);
     check(&expect(&["project", "policy", "demo", "--strategy", "merge"], "1")?, 4, &["E-STALE"]);
     let log = harness.zyflow(&["log", "--from", now, "-o", "jsonl"])?;

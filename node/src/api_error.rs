@@ -6,6 +6,10 @@ use zyflow_raft::{Fate, MembershipError, ProposeError, ReadError};
 use zyflow_stdx::time::rfc3339;
 use zyflow_storage::tables::TablesError;
 
+pub(crate) fn denied(message: String) -> ApiError {
+    ApiError::new(ErrorCode::Denied, message)
+}
+
 /// A proposal's failure, as clients are told. Its fate is in the message and decides the code: only `Deadline` may have happened.
 pub(crate) fn propose_error(error: &ProposeError) -> ApiError {
     let code = match error {

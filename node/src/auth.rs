@@ -21,6 +21,7 @@ mod redaction;
 pub(crate) mod sessions;
 mod until;
 
+pub(crate) use crate::api_error::denied;
 use crate::api_error::tables_error;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -413,8 +414,4 @@ pub(crate) fn revoked(name: &str) -> ApiError {
     denied(format!(
         "this device of {name} was revoked: ask for a new invitation, and run `zyflow join LINK --reattach`"
     ))
-}
-
-pub(crate) fn denied(message: String) -> ApiError {
-    ApiError::new(ErrorCode::Denied, message)
 }

@@ -39,7 +39,8 @@ async fn unused_credentials_end_one_by_one_and_with_their_issuer() -> anyhow::Re
 async fn a_project_administrator_works_within_the_project() -> anyhow::Result<()> {
     let team = Team::invited(1, &[("ann", "member"), ("pam", "admin")]).await?;
     team.play("
-        pam$ zyflow invite ivy --role reader --project app; zyflow auth list | has '^ann'; zyflow auth list | lacks '^clients'
+        pam$ zyflow invite ivy --role reader --project app; zyflow auth list | has '^ann'
+        pam$ admin auth revoke clients; zyflow auth list | lacks '^clients'
         pam$ fails E-DENIED zyflow invite ivy --role reader; fails E-DENIED zyflow invite ann --role admin --project app
         pam$ write ../rows.csv Title 'One row'; zyflow import ../rows.csv --project app; zyflow point create ours --project app
         pam$ admin point create hidden; zyflow point list | has ours; zyflow point list | lacks hidden
@@ -61,4 +62,14 @@ async fn a_readers_edit_is_refused_until_it_is_undone() -> anyhow::Result<()> {
         ",
     )
     .await
+}
+
+#[tokio::test]
+async fn the_role_of_an_unused_invitation_ends_with_it() -> anyhow::Result<()> {
+    let team = Team::invited(1, &[]).await?;
+    team.play("
+        zoe$ invitation zoe --role admin; invitation zoe; admin auth list | has '^zoe.*admin'
+        zoe$ invitation zoe --role reader --project app; admin auth list | lacks '^zoe.*admin'
+        zoe$ admin auth end $(admin auth credentials zoe | awk '/unused/ { print $1 }'); admin auth list | lacks '^zoe.*reader'
+        ").await
 }

@@ -88,6 +88,8 @@ async fn the_git_workflow_follows_renames_patterns_and_consent() -> anyhow::Resu
         ann? zyflow agent status | has 'was deleted'; is_clean
         ann$ admin rollback $(cat ../point) --project app --yes; tick 2.1; push
         ann? zyflow agent reset-breakers; is Paint done; is Dig done
+        ann$ admin project set app --files tasks.md --yes
+        ann? zyflow agent status | has 'docs/more.md: no longer matches'
         ",
     )
     .await

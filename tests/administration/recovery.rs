@@ -42,7 +42,7 @@ async fn a_reattached_laptop_keeps_the_work_since_the_backup() -> anyhow::Result
     )
     .await?;
     team.harness.cluster.stop_node(1).await?;
-    team.must("eva", "zyflow cluster create again --address 127.0.0.1 --dir node --admin eva; rm -r node/data")?;
+    team.must("eva", "zyflow cluster create again --address 127.0.0.1 --dir node --admin eva; rm -rf node/data")?;
     for (port, address) in [7101, 7201, 7301, 7401].into_iter().zip(free_addresses::<4>()?) {
         team.must("eva", &format!("sed -i s/127.0.0.1:{port}/{address}/ node/*.toml ../client.toml"))?;
     }

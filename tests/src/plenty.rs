@@ -48,8 +48,14 @@ pub async fn fill_change(
     path: &str,
     numbers: Range<usize>,
 ) -> anyhow::Result<Vec<RecordId>> {
-    let body =
-        Body::CreateChange { project, path: path.to_owned(), blocks: numbers.map(block).collect(), ops: Vec::new() };
+    // So many tasks fit into one file only without words.
+    let words = if numbers.len() > TASKS_PER_CHANGE { "" } else { " what somebody has to do" };
+    let body = Body::CreateChange {
+        project,
+        path: path.to_owned(),
+        blocks: numbers.map(|number| block(number, words)).collect(),
+        ops: Vec::new(),
+    };
     accepted(session, body).await
 }
 
@@ -59,18 +65,13 @@ pub async fn fill_change(
 /// The cluster doesn't take them.
 pub async fn extend_change(session: &Session, change: RecordId, numbers: Range<usize>) -> anyhow::Result<()> {
     let anchors = std::iter::once(Anchor::Start).chain((0..).map(Anchor::AfterNew));
-    let ops = anchors.zip(numbers).map(|(after, number)| BlockOp::Insert { after, block: block(number) }).collect();
+    let ops = anchors.zip(numbers).map(|(after, number)| BlockOp::Insert { after, block: block(number, "") }).collect();
     let body = Body::Edit { change, base: change.0.revision(), mode: EditMode::Merge, ops, conflicts: Vec::new() };
     accepted(session, body).await.map(drop)
 }
 
-fn block(number: usize) -> NewBlock {
-    NewBlock {
-        kind: 2,
-        lead: "- [".to_owned(),
-        mark: " ".to_owned(),
-        text: format!("] {number} what somebody has to do\n"),
-    }
+fn block(number: usize, words: &str) -> NewBlock {
+    NewBlock { kind: 2, lead: "- [".to_owned(), mark: " ".to_owned(), text: format!("] {number}{words}\n") }
 }
 
 /// [`BATCH`] edits from number `first` on. They go round the tasks, and each ticks a box or takes the tick back.

@@ -184,6 +184,14 @@ pub async fn end(places: &Places) -> Result<bool, AgentError> {
         }
         tokio::time::sleep(END_PAUSE).await;
     }
+    // The socket closes first. A new agent can start only when the lock is free.
+    while was_there
+        && File::open(places.state.join("lock"))
+            .is_ok_and(|lock| matches!(lock.try_lock(), Err(TryLockError::WouldBlock)))
+        && connect(&places.socket).await?.is_none()
+    {
+        tokio::time::sleep(END_PAUSE).await;
+    }
     Ok(was_there)
 }
 

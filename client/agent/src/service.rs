@@ -110,7 +110,11 @@ fn in_home(path: &str) -> PathBuf {
 fn run(program: &str, args: &[&str]) -> Result<(), String> {
     let output = Command::new(program).args(args).output();
     let output = output.map_err(|error| format!("{program} can't be run: {error}"))?;
-    if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).trim().to_owned()) }
+    match String::from_utf8_lossy(&output.stderr).trim() {
+        _ if output.status.success() => Ok(()),
+        "" => Err(format!("{program} failed with {}", output.status)),
+        message => Err(message.to_owned()),
+    }
 }
 
 /// Removes a file that describes a service.

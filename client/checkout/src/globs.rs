@@ -98,6 +98,8 @@ impl Globs {
     }
 }
 
+pub(crate) const NOT_SELECTED: &str = "no longer matches the project's file patterns, so it stays as it is";
+
 /// The patterns that can match a file that is not Markdown.
 #[must_use]
 pub fn needing_consent(globs: &[String]) -> Vec<String> {

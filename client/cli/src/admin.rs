@@ -154,8 +154,25 @@ pub(super) async fn doctor(context: &Context) -> Result<Report, Failure> {
     let client = context.client()?;
     let statuses = client.node_statuses(context.within()).await;
     let mut items = vec![finding("profile and certificates", own_certificate(&context.profile()?))];
+    if let Some(Err(refusal)) = statuses.first()
+        && statuses.iter().all(|status| status.as_ref().is_err_and(|error| error.code() == Code::Denied))
+    {
+        items[0] = finding("profile and certificates", Err(format!("every node refuses this certificate: {refusal}")));
+    }
+    let members: BTreeSet<_> = statuses
+        .iter()
+        .flatten()
+        .flat_map(|status| &status.members)
+        .map(|member| member.api_address.as_str())
+        .collect();
     for (endpoint, status) in client.endpoints().zip(&statuses) {
-        items.push(finding(endpoint, examine(status)));
+        let is_former = !members.is_empty() && !members.contains(endpoint);
+        let hint = if is_former {
+            ". No member has this address: if its node was removed, delete it from the profile"
+        } else {
+            ""
+        };
+        items.push(finding(endpoint, examine(status).map_err(|problem| problem + hint)));
     }
     let answering: Vec<_> = statuses.iter().flatten().collect();
     let lineages: BTreeSet<_> = answering.iter().map(|status| (&status.cluster, &status.lineage)).collect();
@@ -200,8 +217,10 @@ async fn checkouts(context: &Context, client: &Client) -> Result<Result<String, 
 fn how_they_run(all: &[v1::Checkout], unknown: &[String]) -> Result<String, String> {
     let unknown =
         if unknown.is_empty() { String::new() } else { format!("; those of {} are unknown", unknown.join(", ")) };
-    let stopped =
-        all.iter().filter_map(|found| found.stopped.as_ref().map(|reason| format!("{}: {reason}", found.path)));
+    let stopped = all.iter().filter_map(|found| {
+        let deleted = found.paused.as_ref().filter(|reason| *reason == zyflow_checkout::PROJECT_DELETED);
+        found.stopped.as_ref().or(deleted).map(|reason| format!("{}: {reason}", found.path))
+    });
     let stopped: Vec<String> = stopped.collect();
     let unsynced: u32 = all.iter().map(|found| found.unsynced).sum();
     if !stopped.is_empty() {

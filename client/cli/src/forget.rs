@@ -82,11 +82,16 @@ async fn agents(context: &Context, revision: u64) -> Result<Vec<String>, Failure
     let mut newest = BTreeMap::new();
     for v1::Workstation { person, machine, checkouts, .. } in all {
         newest.extend(
-            checkouts.into_iter().map(|each| (format!("{} on {machine} ({person})", each.path), each.forgotten)),
+            checkouts
+                .into_iter()
+                .map(|each| (format!("{} on {machine} ({person})", each.path), (each.forgotten, each.is_git))),
         );
     }
-    let behind = newest.into_iter().filter(|(_, forgotten)| *forgotten < revision);
-    Ok(behind.map(|(place, _)| format!("a copy may remain in {place} until it has synced")).collect())
+    let remains = |(place, (forgotten, is_git))| {
+        let when = if is_git { "as long as git has it" } else { "until it has synced" };
+        (is_git || forgotten < revision).then(|| format!("a copy may remain in {place} {when}"))
+    };
+    Ok(newest.into_iter().filter_map(remains).collect())
 }
 
 /// That nobody has such a text, as far as the nodes could be asked.

@@ -12,7 +12,7 @@ use zyflow_stdx::atomic_file;
 use crate::{Client, Profile};
 
 /// How long a list stays fresh, once it has enough voters to survive a loss.
-const FRESH_FOR: Duration = Duration::from_mins(5);
+const FRESH_FOR: Duration = Duration::from_secs(30);
 const ENOUGH: usize = 3;
 
 fn file(profile: &Path) -> PathBuf {

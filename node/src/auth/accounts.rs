@@ -35,7 +35,7 @@ pub struct Accounts {
 pub(crate) struct Update<T> {
     pub(crate) account: Account,
     /// Applied atomically with it, since level 5.
-    pub(crate) rights: Option<RightsChange>,
+    pub(crate) rights: Vec<RightsChange>,
     pub(crate) result: T,
 }
 
@@ -95,7 +95,7 @@ impl Accounts {
             let (seen, is_replicated) = (*self.rights.tables().rights().borrow(), self.is_replicated());
             let Update { mut account, rights, result } = plan()?;
             let (name, files) = (account.name.clone(), self.files.clone());
-            if rights.is_none() && account == self.get(&name)? {
+            if rights.is_empty() && account == self.get(&name)? {
                 return Ok(result);
             }
             if is_replicated != self.is_replicated() {
@@ -103,7 +103,7 @@ impl Accounts {
             }
             let mut local = None;
             if is_replicated {
-                let bodies = rights.map(|change| Body::SetRights { name: name.clone(), change }).into_iter().collect();
+                let bodies = rights.into_iter().map(|change| Body::SetRights { name: name.clone(), change }).collect();
                 let mut extension = Box::<Extension>::default();
                 extension.steps.push(Step::SetAccount(account));
                 let command = Command {

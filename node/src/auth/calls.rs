@@ -13,7 +13,6 @@ use zyflow_crypto::{AccessToken, TokenKind};
 use zyflow_machine::record::Role;
 
 use super::{Asker, Looked, Rights, Scope, denied};
-use crate::jobs::upgrade::Upgrade;
 use crate::telemetry::metrics::Metrics;
 pub use crate::transport::calls::{CALLS, Call, Takes};
 use crate::transport::stream::Caller;
@@ -34,19 +33,19 @@ impl Call {
 pub struct Guarded<S> {
     inner: S,
     rights: Rights,
-    upgrade: Option<Arc<Upgrade>>,
+    startup: Option<Arc<dyn Fn() -> BoxFuture<'static, ()> + Send + Sync>>,
 }
 
 impl<S> Guarded<S> {
     /// Lets through to `inner` what `rights` allow.
     #[must_use]
     pub fn new(inner: S, rights: Rights) -> Self {
-        Self { inner, rights, upgrade: None }
+        Self { inner, rights, startup: None }
     }
 
-    /// Lets the first requests to a new cluster wait until it has the newest level.
-    pub(crate) fn with_upgrade(self, upgrade: Upgrade) -> Self {
-        Self { upgrade: Some(Arc::new(upgrade)), ..self }
+    /// Makes requests wait for `startup`, except those that inspect or upgrade the cluster.
+    pub(crate) fn after(self, startup: impl Fn() -> BoxFuture<'static, ()> + Send + Sync + 'static) -> Self {
+        Self { startup: Some(Arc::new(startup)), ..self }
     }
 }
 
@@ -77,15 +76,15 @@ where
             return Box::pin(inner.call(request));
         }
         let rights = self.rights.clone();
-        let upgrade =
-            self.upgrade.clone().filter(|_| !call.path.ends_with("Status") && !call.path.ends_with("/Upgrade"));
+        let startup =
+            self.startup.clone().filter(|_| !call.path.ends_with("Status") && !call.path.ends_with("/Upgrade"));
         let timed = Metrics::time_request(call.path);
         Box::pin(async move {
             let _timed = timed;
             let admitted = async {
                 let asker = asker?;
-                if let Some(upgrade) = upgrade {
-                    upgrade.wait_if_new().await;
+                if let Some(startup) = startup {
+                    startup().await;
                 }
                 admit(&rights, call, &asker).await?;
                 Ok::<_, ApiError>(asker)

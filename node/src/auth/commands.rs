@@ -49,6 +49,8 @@ enum Place {
     Project(RecordId),
     /// The project that this record is in.
     Of(RecordId),
+    /// The project of this point, or the cluster if it is missing or hidden.
+    Point(RecordId),
     /// The blocker's project, unless the task waits for it already.
     Blocker {
         task: BlockRef,
@@ -192,6 +194,10 @@ impl Rights {
             Place::Anywhere if looked.allowed.projects.values().any(|role| *role >= need.role) => return Ok(()),
             Place::Cluster | Place::Anywhere => None,
             Place::Project(project) => Some(project),
+            Place::Point(point) => match project_of(view, point) {
+                Err(Stop::Unseen(_)) => None,
+                project => project?.filter(|project| looked.allowed.role(*project).is_some()),
+            },
             Place::Blocker { task, blocker } if waits_for(view, task, blocker)? => return Ok(()),
             Place::Of(record) | Place::Blocker { blocker: record, .. } => project_of(view, record)?,
         };
@@ -327,7 +333,7 @@ fn each_need(body: &Body, need: &mut impl FnMut(Need<'_>)) {
         | Body::Comment { task, .. } => (Place::Of(*task), Role::Member, "change a task"),
         Body::CreatePoint { is_automatic: true, .. } => (Place::Anywhere, Role::Member, "create a rollback point"),
         Body::CreatePoint { .. } => (Place::Cluster, Role::Member, "create a rollback point without --project"),
-        Body::RemovePoint { point } => (Place::Of(*point), Role::Member, "delete a rollback point"),
+        Body::RemovePoint { point } => (Place::Point(*point), Role::Member, "delete a rollback point"),
         Body::SetPolicy { project, .. } => (Place::Project(*project), Role::Admin, "change the policy of a project"),
         Body::SetRetention { .. } => (Place::Cluster, Role::Admin, "change how much history is kept"),
         Body::Compact { .. } => (Place::Cluster, Role::Admin, "delete history"),

@@ -75,7 +75,7 @@ pub(super) async fn revoke(accounts: &Accounts, asker: &Asker, target: &Target) 
         if account.name == asker.name && asker.device().is_some_and(|key| account.refuses(&key)) {
             return Err(denied("that would revoke the certificate that you are using: use another device".to_owned()));
         }
-        Ok(Update { result: account.name.clone(), account, rights })
+        Ok(Update { result: account.name.clone(), account, rights: rights.into_iter().collect() })
     };
     accounts.update(&asker.name, plan).await
 }
@@ -101,7 +101,11 @@ fn revoke_listed(accounts: &Accounts, looked: &Looked, id: &str) -> Result<(Acco
             return Err(ApiError::new(ErrorCode::Precondition, message));
         }
         credential.is_revoked = true;
-    } else if id == binding_id(&row.holder, &row.note) {
+        let role = credentials::unused_role(credential, accounts.principal(&row.holder)?.as_ref());
+        credential.role = None;
+        return Ok((account, role.map(|(scope, _)| RightsChange::Revoked { scope })));
+    }
+    if id == binding_id(&row.holder, &row.note) {
         account.subjects.remove(&row.note);
     } else {
         return Ok((account, u64::from_str_radix(id, 16).ok().map(|number| RightsChange::TokenEnded { number })));

@@ -101,7 +101,7 @@ impl Invitations {
         let token = JoinToken::new(role, node_id, ca, address).map_err(unusable)?;
         (new.hash, new.grant) = (token.secret_hash().to_hex(), grant);
         let result = Response { token: token.to_string(), node_id, ..Response::default() };
-        Ok(Update { account: self.accounts.get(&format!("node-{node_id}"))?, rights: None, result })
+        Ok(Update { account: self.accounts.get(&format!("node-{node_id}"))?, rights: Vec::new(), result })
     }
 
     fn invitation(
@@ -127,7 +127,7 @@ impl Invitations {
         // A user from before level 5 may be known only by their roles.
         let adds_device = is_active || (principal.is_some() && account.credentials.is_empty());
         let is_own_invitee = account.credentials.iter().all(|old| old.issuer == new.issuer)
-            && principal.is_none_or(|principal| {
+            && principal.as_ref().is_none_or(|principal| {
                 principal.groups.is_empty()
                     && principal.roles.keys().all(|scope| looked.allowed.role(*scope) == Some(Role::Admin))
             });
@@ -148,7 +148,30 @@ impl Invitations {
             is_restricted: account.is_restricted,
             ..Response::default()
         };
-        Ok(Update { account, rights: grant.map(|role| RightsChange::Granted { scope, role }), result })
+        let rights = self.role_changes(&account, principal.as_ref(), grant.map(|role| (scope, role)), new);
+        Ok(Update { account, rights, result })
+    }
+
+    /// Grants an invitation's role instead of that of the unused one it replaces. Without a role, it renews that one.
+    fn role_changes(
+        &self,
+        account: &Account,
+        principal: Option<&Principal>,
+        grant: Option<(RecordId, Role)>,
+        new: &mut Credential,
+    ) -> Vec<RightsChange> {
+        let replaced = account.credentials.iter().find(|old| !old.is_approved);
+        let unused = replaced.and_then(|old| credentials::unused_role(old, principal));
+        if grant.is_none() && replaced.is_none_or(|old| !self.accounts.rights.is_removed(&old.issuer)) {
+            new.role = unused;
+            return Vec::new();
+        }
+        let revoked = unused.map(|(scope, _)| scope);
+        new.role = grant.filter(|(scope, _)| {
+            revoked == Some(*scope) || principal.is_none_or(|known| !known.roles.contains_key(scope))
+        });
+        let granted = grant.map(|(scope, role)| RightsChange::Granted { scope, role });
+        revoked.map(|scope| RightsChange::Revoked { scope }).into_iter().chain(granted).collect()
     }
 
     /// Approves the waiting key of `name`, unless that is empty. Returns who is still waiting.
@@ -161,7 +184,7 @@ impl Invitations {
             let waiting = account.credentials.iter_mut().find(|credential| is_waiting(credential));
             let waiting = waiting.filter(|waiting| !self.accounts.rights.is_removed(&waiting.issuer));
             waiting.ok_or_else(|| ApiError::new(ErrorCode::NotFound, message))?.is_approved = true;
-            Ok(Update { account, rights: None, result: () })
+            Ok(Update { account, rights: Vec::new(), result: () })
         };
         if !name.is_empty() {
             self.accounts.update(&self.accounts.rights.look(asker)?.asker.signature(), plan).await?;

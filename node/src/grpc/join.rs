@@ -170,7 +170,7 @@ impl JoinService {
                     request.machine.chars().filter(|letter| !letter.is_control()).take(MACHINE_CHARS_MAX).collect();
             }
             credential.is_approved |= !self.issuer.config.approve;
-            Ok(Update { result: credential.clone(), account, rights: None })
+            Ok(Update { result: credential.clone(), account, rights: Vec::new() })
         };
         self.accounts.update(name, plan).await
     }

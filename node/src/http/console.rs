@@ -122,7 +122,7 @@ impl Host for NodeHost {
                 );
                 return Err(ApiError::new(ErrorCode::Denied, message));
             }
-            Ok(Update { account, rights: None, result: () })
+            Ok(Update { account, rights: Vec::new(), result: () })
         };
         if self.accounts.is_replicated() {
             self.accounts.update(name, bind).await?;

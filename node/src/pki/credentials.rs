@@ -12,10 +12,10 @@ use std::time::Duration;
 use zyflow_api::ApiError;
 use zyflow_api::v1::ErrorCode;
 use zyflow_crypto::join::SecretHash;
-use zyflow_machine::id::ClusterTime;
-use zyflow_machine::record::{Account, Credential, Grant};
+use zyflow_machine::id::{ClusterTime, RecordId};
+use zyflow_machine::record::{Account, Credential, Grant, Principal, Role};
 
-use crate::auth::denied;
+use crate::api_error::denied;
 
 /// People paste tokens into chats and notes, so they are valid for a day at most.
 const TTL_MAX: Duration = Duration::from_hours(24);
@@ -45,6 +45,12 @@ pub(crate) fn state(credential: &Credential, now: ClusterTime, is_issuer_removed
         Credential { key: Some(_), .. } => "waiting",
         Credential { key: None, .. } => "unused",
     }
+}
+
+/// The role that an unused invitation granted, unless it has been changed since.
+pub(crate) fn unused_role(invitation: &Credential, user: Option<&Principal>) -> Option<(RecordId, Role)> {
+    let (scope, role) = invitation.role.filter(|_| !invitation.is_approved)?;
+    (user?.roles.get(&scope) == Some(&role)).then_some((scope, role))
 }
 
 /// The id of the node that has this name.

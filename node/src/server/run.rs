@@ -446,6 +446,7 @@ struct NodeProbe {
 
 impl Probe for NodeProbe {
     fn metrics(&self) -> String {
+        let vault = self.vault.borrow().clone();
         let readings = Readings {
             status: self.consensus.status(),
             counts: self.consensus.counts(),
@@ -463,7 +464,8 @@ impl Probe for NodeProbe {
             is_shared_cache_broken: self.answers.is_shared_broken(),
             breakers: self.breakers.clone(),
             last_backup: self.backups.last_backup().unwrap_or_default(),
-            vault: self.vault.borrow().clone(),
+            is_vault_failing: vault.problem.is_some(),
+            vault_token_life: vault.token_life,
             ..Readings::default()
         };
         self.metrics.render(&readings.with_certificates(&self.validity.borrow(), Validity::of(&self.ca).ok()))
@@ -518,13 +520,18 @@ async fn serve_api(
     health.set_serving::<propose_server::ProposeServer<ProposeService>>().await;
     health.set_serving::<query_server::QueryServer<QueryService>>().await;
     let turns = Turns::start();
+    let upgrade = Arc::new(upgrade);
+    let startup = move || {
+        let upgrade = Arc::clone(&upgrade);
+        futures::FutureExt::boxed(async move { upgrade.wait_if_new().await })
+    };
     let served = Server::builder()
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
         .max_concurrent_streams(4_096)
         .http2_keepalive_interval(Some(KEEP_ALIVE))
         .http2_keepalive_timeout(Some(KEEP_ALIVE_TIMEOUT))
-        .layer(layer_fn(move |inner| turns.wrap(Guarded::new(inner, rights.clone()).with_upgrade(upgrade.clone()))))
+        .layer(layer_fn(move |inner| turns.wrap(Guarded::new(inner, rights.clone()).after(startup.clone()))))
         .add_service(propose.max_decoding_message_size(MESSAGE_BYTES_MAX))
         .add_service(lookup_server::LookupServer::new(query.clone()))
         .add_service(QueryWire::new(query))

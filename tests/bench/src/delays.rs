@@ -15,7 +15,7 @@ use zyflow_tests::plans::{LOOK_INTERVAL, WITHIN, bind, count, make};
 use zyflow_tests::plenty::{accepted, fill, fill_change};
 use zyflow_tests::{Harness, check};
 
-/// Tasks of one file: 4 MB of texts, the most that a command may bring, hold a few more.
+/// Tasks of one file: nearly as many as fit into its size limit.
 const IN_ONE_CHANGE: usize = 80_000;
 
 /// Nodes of each cluster.

@@ -15,6 +15,8 @@ const NOTICE_MS: u64 = 3 * 24 * 3_600_000;
 /// The task files of the clone's trunk.
 #[derive(Debug, Default)]
 pub(super) struct TrunkFiles {
+    /// Files that were synced until the patterns changed.
+    unselected: BTreeSet<String>,
     commit: String,
     /// Blob ids by path.
     pub(super) blobs: BTreeMap<String, String>,
@@ -23,6 +25,11 @@ pub(super) struct TrunkFiles {
 }
 
 impl TrunkFiles {
+    pub(super) fn select_again(&mut self, session: &Session<impl Link>) {
+        let Self { unselected, blobs, .. } = std::mem::take(self);
+        self.unselected = blobs.into_keys().chain(unselected).filter(|path| !session.is_task_file(path)).collect();
+    }
+
     pub(super) fn update(&mut self, session: &Session<impl Link>) -> Result<()> {
         if let Some(commit) = session.trunk.bases.first().filter(|commit| **commit != self.commit) {
             let mut blobs = session.task_files(commit)?;
@@ -50,6 +57,7 @@ pub(super) fn files<'r>(
 ) -> Vec<FileStatus> {
     let mut problems: BTreeMap<_, _> =
         trunk.blobs.iter().map(|(path, id)| (path.clone(), trunk.problems.get(id).cloned())).collect();
+    problems.extend(trunk.unselected.iter().map(|path| (path.clone(), Some(crate::globs::NOT_SELECTED.to_owned()))));
     if let Err(reason) = session.trunk_status() {
         problems = [("(trunk)".to_owned(), Some(reason))].into();
     }

@@ -99,7 +99,9 @@ impl<L: Link> Session<L> {
             }
         } else if new.is_empty() {
             Relation::Missing
-        } else if (old, &record.repository, &record.branch) == (new, &location.repository, &location.branch) {
+        } else if (old, &record.repository, &record.branch) == (new, &location.repository, &location.branch)
+            && !record.is_partial
+        {
             Relation::Same
         } else if has_record && git.is_ancestor(old, new)? {
             Relation::Ahead

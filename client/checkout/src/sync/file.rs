@@ -37,8 +37,6 @@ mod tests;
 const ENDLESS: &str = "a local program, such as a formatter, keeps reverting updates to this file: give it the \
                        same settings in all checkouts, then save the file or run `zyflow checkout rescan`";
 
-const NOT_SELECTED: &str = "no longer matches the project's file patterns, so it stays as it is";
-
 /// Doublings of the pause between tries.
 const RETRY_DOUBLINGS_MAX: u32 = 5;
 
@@ -373,7 +371,7 @@ impl<C: Cluster, H: Host> Rules<C, H> {
             return self.fly(path);
         }
         if !(self.project.looked_for.matches(path) && self.project.looked_for.is_allowed(path)) {
-            file.state = FileState::Parked(NOT_SELECTED.to_owned());
+            file.state = FileState::Parked(crate::globs::NOT_SELECTED.to_owned());
             return;
         }
         if let Some(error) = self.damaged.get(&path.hash()) {

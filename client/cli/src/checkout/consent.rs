@@ -64,6 +64,6 @@ async fn patterns(context: &Context, project: &str) -> Result<Vec<String>> {
 
 fn question(project: &str, path: &str, globs: &[String]) -> String {
     format!(
-        "Let all members of {project} read and overwrite the files in {path} that match {globs:?}, even if git ignores them?"
+        "Let all members of {project} read and overwrite the files in {path} that match {globs:?}, even if git ignores them? Those that the cluster has too are merged."
     )
 }

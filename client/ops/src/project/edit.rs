@@ -4,8 +4,9 @@ use serde::Serialize;
 use zyflow_checkout::FilePath;
 use zyflow_checkout::globs::{Globs, needing_consent};
 use zyflow_machine::command::{Body, Extension, Step};
+use zyflow_machine::record::Role;
 
-use crate::{Caller, Code, Failure, Result, point, queue, resolve};
+use crate::{Caller, Code, Failure, Result, permission, point, queue, resolve};
 
 /// A change of a project.
 #[derive(Clone, Debug)]
@@ -64,6 +65,10 @@ pub async fn edit(caller: &Caller, name: &str, edit: Edit, dry_run: bool) -> Res
     let count = no_longer_synced.len();
     let preview = Edited { name: new_name, files, no_longer_synced, needs_consent, dry_run, undo_point: None };
     if dry_run {
+        let verdict = permission::check(caller, None, Role::Admin, Some(name.to_owned())).await?;
+        if !verdict.allowed {
+            return Err(Failure::new(Code::Denied, verdict.reason));
+        }
         return Ok(preview);
     }
     let effect = format!("Files that stop syncing and stay on disk: {count} (--dry-run lists them).");

@@ -49,8 +49,10 @@ pub struct Readings {
     pub breakers: Vec<Breaker>,
     /// When a backup from this node was last stored, in seconds since 1970; 0 if never.
     pub last_backup: u64,
-    /// The last check of the vault.
-    pub vault: crate::pki::data_keys::VaultHealth,
+    /// The last check of the vault failed.
+    pub is_vault_failing: bool,
+    /// The life of the vault's token at that check.
+    pub vault_token_life: Option<Duration>,
 }
 
 impl Readings {
@@ -137,12 +139,12 @@ impl Readings {
             (
                 "zyflow_vault_failing",
                 "1 if the vault would not give this node its data key",
-                bit(self.vault.problem.is_some()),
+                bit(self.is_vault_failing),
             ),
             (
                 "zyflow_vault_token_ttl_seconds",
                 "The life of the vault's token at its last renewal, or 0",
-                self.vault.token_life.unwrap_or_default().as_secs_f64(),
+                self.vault_token_life.unwrap_or_default().as_secs_f64(),
             ),
             ("zyflow_raft_can_commit", "1 if a write can commit, otherwise 0", bit(status.write_obstacle.is_none())),
             ("zyflow_log_last_index", "Last index in the log", number(status.last_log_index)),

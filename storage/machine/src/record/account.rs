@@ -46,6 +46,8 @@ pub struct Credential {
     pub is_approved: bool,
     /// It can't be redeemed, and its key is refused.
     pub is_revoked: bool,
+    /// The scope and role that the user has only through this invitation. Withdrawing it unused revokes the role.
+    pub role: Option<(RecordId, super::Role)>,
 }
 
 /// What a credential is exchanged for.

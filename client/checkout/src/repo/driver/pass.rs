@@ -71,8 +71,8 @@ impl<L: Link> Passes<L> {
             self.read.retain(|_, reading| reading.result.is_ok());
         }
         if self.patterns != self.session.state.files {
-            (self.patterns, self.read, self.trunk_files) =
-                (self.session.state.files.clone(), BTreeMap::new(), TrunkFiles::default());
+            (self.patterns, self.read) = (self.session.state.files.clone(), BTreeMap::new());
+            self.trunk_files.select_again(&self.session);
             self.watches.invalidate();
         }
         if self.watches.has_git_changed {
