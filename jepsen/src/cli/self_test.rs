@@ -57,7 +57,12 @@ const SEARCHES: [Search; Bug::ALL.len()] = [
     Search { bug: Bug::NoSecondLook, arguments: "--workload files --fault none", checkers: &["files"] },
     Search { bug: Bug::FileInParts, arguments: "--workload files --fault none", checkers: &["files"] },
     Search { bug: Bug::TextInClear, arguments: "--workload files --fault none", checkers: &["sealed"] },
-    Search { bug: Bug::TombstoneTooEarly, arguments: "--workload files --fault none", checkers: &["identity"] },
+    Search {
+        bug: Bug::TombstoneTooEarly,
+        // Most cuts are pasted within the debounce time, and so are never synced as a deletion.
+        arguments: "--workload files --fault none --seconds 120",
+        checkers: &["identity"],
+    },
     Search {
         bug: Bug::SnapshotWithoutSessions,
         arguments: "--workload register --rate 400 --fault snapshot",
@@ -102,9 +107,10 @@ async fn look(search: &Search, planted: &Path, dir: &Path, stopped: &Cancellatio
     for seed in 1..=RUNS_MAX {
         println!("\n{}, run {seed}", search.bug.name());
         let arguments = |again: &mut Again| {
-            again.args(["--seconds", "20", "--agents", "0"]);
-            if !search.arguments.contains("--nodes") {
-                again.args(["--nodes", "3"]);
+            for (option, default) in [("--seconds", "20"), ("--agents", "0"), ("--nodes", "3")] {
+                if !search.arguments.contains(option) {
+                    again.args([option, default]);
+                }
             }
             again.args(search.arguments.split(' ')).arg("--seed").arg(seed.to_string());
             again.env("ZYFLOWD", planted).env("ZYFLOW_PLANTED", search.bug.name());
