@@ -139,7 +139,9 @@ fn fill(
             id: 1,
             cluster: wanted.name.to_owned(),
             lineage: uuid::Uuid::new_v4().to_string(),
-            data: wanted.data.clone(),
+            // A relative path in the configuration would be resolved against the configuration's folder.
+            data: std::path::absolute(&wanted.data)
+                .map_err(|source| JoinError::File { path: wanted.data.clone(), source })?,
             key_file: folder.join("data.key"),
         },
         tls: TlsSection {
