@@ -63,13 +63,10 @@ fn touches(record: &Record, undone: Undone) -> bool {
 /// Forgets what was undone; the text at the cut is what was agreed on last.
 fn go_back(record: &mut Record, undone: Undone, at_cut: Option<KnownText>) {
     record.intent = record.intent.take().filter(|intent| !is_undone(intent.text.revision, undone));
-    record.shown.retain(|shown| !is_undone(shown.text.revision, undone));
     match at_cut {
         // Nothing that it stood for is known to the cluster.
         None => (record.change, record.shown) = (None, Vec::new()),
-        Some(text) => {
-            record.shown.retain(|shown| shown.text.text() != text.text());
-            record.shown.push(Shown { text, by: By::Found });
-        }
+        // With earlier versions, a task that was reopened after the cut would look like an outdated copy.
+        Some(text) => record.shown = vec![Shown { text, by: By::Found }],
     }
 }
