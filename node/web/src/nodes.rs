@@ -100,6 +100,9 @@ pub(crate) async fn joins(
             Err(_) => {}
         }
     }
+    // Invitations are replicated, so several nodes list the same one.
+    waiting.sort_by_cached_key(|one| one["name"].to_string() + &one["key"].to_string());
+    waiting.dedup_by(|one, other| (&one["name"], &one["key"]) == (&other["name"], &other["key"]));
     Ok(Json(waiting))
 }
 
