@@ -57,6 +57,7 @@ mod snapshots;
 mod sql;
 mod state;
 mod subscription;
+mod transfers;
 mod undone;
 mod view;
 mod writer;

@@ -89,7 +89,13 @@ pub fn merge(data: &[u8]) {
             assert!(kept.iter().any(|text| text.contains(word)), "{word:?} is lost");
         }
     }
-    let merge = Merge { ops: settled.ops, conflicts: Vec::new(), text: settled.text, local_ids: settled.local_ids };
+    let merge = Merge {
+        inserted: settled.inserted,
+        ops: settled.ops,
+        conflicts: Vec::new(),
+        text: settled.text,
+        local_ids: settled.local_ids,
+    };
     fits(&merge);
     let unchanged = merge3(&base, &document(&base), &current);
     assert!(unchanged.ops.is_empty() && unchanged.conflicts.is_empty(), "who changed nothing proposes nothing");

@@ -364,6 +364,17 @@ impl Reader {
                 }
             }
             Some(since) => {
+                // To this change, a task that has left it is deleted.
+                for id in zyflow_machine::record::Transfer::all(&self.view, change)? {
+                    if let Some(now) =
+                        self.view.get(id)?.filter(|now| now.parent != change && now.version.revision() > since)
+                    {
+                        page.add(
+                            id,
+                            &zyflow_machine::view::Stored { parent: change, order: Vec::new(), record: None, ..*now },
+                        );
+                    }
+                }
                 for changed in self.view.changed(RowKind::Block, change, since)? {
                     page.add(changed.id, &changed.now);
                 }

@@ -25,7 +25,9 @@ pub fn evolve(event: Event, current: Option<&Stored>) -> Result<RowChange, Misfi
     let misfit = Misfit { event: event.id };
     let at = event.id.revision();
     let record = match (created(&event.fact, at), current) {
-        (Some(record), None) => Some(record),
+        // Since level 5, a deleted task can be inserted into another change.
+        (Some(record), None)
+        | (Some(record @ Record::Block(_)), Some(Stored { kind: RowKind::Block, record: None, .. })) => Some(record),
         // Since level 5, this renames a project, changes its patterns or restores it.
         (Some(Record::Project(new)), Some(Stored { kind: RowKind::Project, record: old, .. })) => {
             let policy = if let Some(Record::Project(old)) = old { old.policy.clone() } else { Field::default() };

@@ -120,7 +120,7 @@ impl Texts {
 
     pub(crate) fn clean_attached(&self, value: &mut Attached) {
         match value {
-            Attached::Redactions(_) | Attached::FileSize(_) | Attached::Project(_) => {}
+            Attached::Redactions(_) | Attached::FileSize(_) | Attached::Project(_) | Attached::Transfer(_) => {}
             Attached::Settings(settings) => self.clean_all(settings.original_files.iter_mut().flatten()),
             // Its names decide who has access, so they stay.
             Attached::Account(account) => {

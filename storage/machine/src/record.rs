@@ -13,6 +13,7 @@ mod principal;
 mod redactions;
 mod retention;
 mod ticket;
+mod transfer;
 
 pub use account::{Account, Credential, Grant};
 pub use attachment::{Attached, Attachment, Settings};
@@ -23,6 +24,7 @@ pub use principal::{CLIENTS, ParseRoleError, Principal, RightsChange, Role, Toke
 pub use redactions::Redactions;
 pub use retention::{Keep, Retention};
 pub use ticket::{Extent, Ticket};
+pub use transfer::Transfer;
 
 use crate::command::TaskField;
 use crate::id::{ClusterTime, RecordId, Revision};

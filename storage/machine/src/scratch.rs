@@ -432,11 +432,11 @@ impl<'v, V: View> Scratch<'v, V> {
         let here = self.next_here(kind, parent, after);
         let mut below = self.view.next(kind, parent, after).map_err(Halt::View)?;
         while let Some((order, id)) = &below
-            && self.has_left(*id, order)
+            && self.has_left(*id, parent, order)
         {
             // A live one may stand where a deleted one did.
             let other = self.view.find(kind, parent, order).map_err(Halt::View)?;
-            if let Some(other) = other.filter(|other| !self.has_left(*other, order)) {
+            if let Some(other) = other.filter(|other| !self.has_left(*other, parent, order)) {
                 below = Some((order.clone(), other));
                 break;
             }
@@ -448,8 +448,8 @@ impl<'v, V: View> Scratch<'v, V> {
         })
     }
 
-    fn has_left(&self, id: RecordId, order: &[u8]) -> bool {
-        self.latest.get(&id).is_some_and(|latest| self.order(latest) != order)
+    fn has_left(&self, id: RecordId, parent: RecordId, order: &[u8]) -> bool {
+        self.latest.get(&id).is_some_and(|latest| self.order(latest) != order || self.address(id, latest).1 != parent)
     }
 
     fn next_here(&self, kind: RowKind, parent: RecordId, after: Option<&[u8]>) -> Option<Standing> {

@@ -690,6 +690,18 @@ fn attachments_and_extensions() {
 }
 
 #[test]
+fn the_mark_of_a_moved_task() {
+    use zyflow_machine::record::{Attached, Attachment, Transfer};
+    let value = Attached::Transfer(Transfer { task: id(2, 1), order: OrderKey(vec![0x80]) });
+    let bytes = format::encode_record(Some(&Record::Attachment(Box::new(Attachment { owner: id(2, 0), value }))));
+    assert_eq!(
+        to_hex(&bytes),
+        include_str!("../../../tests/compat/level-5-transfer.hex").trim_end(),
+        "the format has changed"
+    );
+}
+
+#[test]
 fn digests_of_rows() {
     let mut written = String::new();
     for (name, record) in records() {

@@ -35,6 +35,12 @@ impl Queue {
         projects: &[RecordId],
     ) -> Result<(), V::Error> {
         let mut loader = Loader { queue: self, view, relink: BTreeSet::new(), wanted: projects.to_vec() };
+        // A task that has moved leaves its old file before it is loaded with the new one.
+        for touched in touched {
+            if let Touched::File(file) = touched {
+                loader.unload(*file);
+            }
+        }
         for touched in touched {
             match *touched {
                 Touched::File(file) => loader.file(file)?,

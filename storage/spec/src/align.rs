@@ -14,6 +14,7 @@
 //! 7 place       same explicit id, alone of its kind at the same place, beside a neighbour that stayed: re-worded beyond
 //!               recognition
 //! 8 fillers     blank lines and rules, between the same unmoved neighbours; they never move
+//! 9 only task   the one task of both texts, with the same explicit id and a related title
 //! ```
 //! Likeness counts the words that are particular to a block: "the", "add" and what many blocks say weigh little.
 //! Title goes before id, and likeness is weighed against it, since inserting one task renumbers all after it. How well this does on real
@@ -65,7 +66,27 @@ pub(crate) fn align_blocks(old: &[&Block], new: &[&Block]) -> Vec<Option<usize>>
         matched.extend(new_middle.iter().map(|_| None));
     }
     matched.extend((old.len() - tail..old.len()).map(Some));
+    if let (Some((old_at, before)), Some((new_at, after))) = (only_task(old), only_task(new))
+        && let Some(slot @ None) = matched.get_mut(new_at)
+        && before.explicit_id() == after.explicit_id()
+        && (before.file_id().is_some() || are_related(before.title(), after.title()))
+    {
+        *slot = Some(old_at);
+    }
     matched
+}
+
+/// A file's only task has no neighbours to recognise it by, but it can't be confused with another one either.
+fn only_task<'a>(blocks: &[&'a Block]) -> Option<(usize, &'a Block)> {
+    let mut tasks = blocks.iter().copied().enumerate().filter(|(_, block)| block.kind == BlockKind::Task);
+    tasks.next().filter(|_| tasks.next().is_none())
+}
+
+/// Whether two titles share half of the shorter one, or a word that is longer than an article.
+fn are_related(old: &str, new: &str) -> bool {
+    let shared = crate::common_words(old, new);
+    let shorter = old.split_whitespace().count().min(new.split_whitespace().count());
+    2 * shared.len() >= shorter || shared.iter().any(|word| word.len() > "the".len())
 }
 
 /// The heading that the last `tail` blocks begin under.

@@ -149,6 +149,18 @@ impl Block {
         naming::split(self).id
     }
 
+    /// The `id:` of a task that is a whole file.
+    #[must_use]
+    pub fn file_id(&self) -> Option<&str> {
+        self.is_whole_file().then(|| self.explicit_id())?
+    }
+
+    /// Whether it is a task that is described by its file's front matter.
+    #[must_use]
+    pub fn is_whole_file(&self) -> bool {
+        self.mark_place() == Some(MarkPlace::Front)
+    }
+
     /// The words of a block without list marker, mark, explicit id and line end, as they are written: for comparing.
     #[must_use]
     pub fn title(&self) -> &str {

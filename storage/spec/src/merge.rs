@@ -60,6 +60,8 @@ pub struct Merge<I> {
     pub text: String,
     /// The identity of each block of local; `None` = new.
     pub local_ids: Vec<Option<I>>,
+    /// For each insert among `ops`, in order, the index of its block in local.
+    pub inserted: Vec<usize>,
 }
 
 /// Merges what `local` changed since `base` into `current`. Blocks of `current` that `base` lacks are new in the cluster.
@@ -70,6 +72,7 @@ pub fn merge3<I: Copy + Ord + Debug>(base: &[Known<I>], local: &Document, curren
         conflicts: Vec::new(),
         text: print(current.iter().map(|known| &known.block)),
         local_ids,
+        inserted: Vec::new(),
     };
     if is_same_text(base.iter().map(|known| &known.block), &local.blocks) {
         return untouched(align(base, local));
@@ -128,7 +131,7 @@ struct Merger<'a, I> {
     moved_by_them: BTreeSet<I>,
     chain: Chain<Slot<I>>,
     anchor: Option<Node>,
-    inserts: u32,
+    inserted: Vec<usize>,
     ops: Vec<Op<I>>,
     conflicts: Vec<Conflict<I>>,
 }
@@ -183,7 +186,7 @@ impl<'a, I: Copy + Ord + Debug> Merger<'a, I> {
             back,
             chain,
             anchor: None,
-            inserts: 0,
+            inserted: Vec::new(),
             ops: Vec::new(),
             conflicts: Vec::new(),
         }
@@ -204,7 +207,7 @@ impl<'a, I: Copy + Ord + Debug> Merger<'a, I> {
                     if self.back.is_clashing.get(at) == Some(&true) {
                         self.record(None, ConflictField::Existence, None, Some(block.print()), None);
                     }
-                    self.insert(block);
+                    self.insert(at, block);
                 }
             }
         }
@@ -215,6 +218,7 @@ impl<'a, I: Copy + Ord + Debug> Merger<'a, I> {
             text: print(placed.iter().map(|placed| &placed.block)),
             ops: self.ops,
             conflicts: self.conflicts,
+            inserted: self.inserted,
             local_ids: ids,
         }
     }
@@ -225,9 +229,9 @@ impl<'a, I: Copy + Ord + Debug> Merger<'a, I> {
         let Some((theirs, node)) = self.blocks.get(&id).copied() else {
             if ours.content != base.content && !ours.is_blank() {
                 self.record(None, ConflictField::Existence, Some(base.print()), Some(ours.print()), None);
-                self.insert(ours);
+                self.insert(at, ours);
             } else if self.back.untouched.contains(&id) {
-                self.insert(ours);
+                self.insert(at, ours);
             }
             return;
         };
@@ -289,11 +293,14 @@ impl<'a, I: Copy + Ord + Debug> Merger<'a, I> {
         self.anchor = Some(node);
     }
 
-    fn insert(&mut self, block: &Block) {
+    fn insert(&mut self, at: usize, block: &Block) {
         self.ops.push(Op::Insert { after: self.anchor(), block: block.clone() });
-        let slot = Slot { anchor: Anchor::AfterNew(self.inserts), is_in_local: true };
+        let slot = Slot {
+            anchor: Anchor::AfterNew(u32::try_from(self.inserted.len()).unwrap_or(u32::MAX)),
+            is_in_local: true,
+        };
         self.anchor = Some(self.chain.insert(self.anchor, slot));
-        self.inserts = self.inserts.saturating_add(1);
+        self.inserted.push(at);
     }
 
     /// Deletes what local deleted, unless the cluster edited it, or something that belongs to it.

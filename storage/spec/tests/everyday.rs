@@ -61,6 +61,7 @@ fn a_task_that_is_only_reworded_keeps_its_past() {
             "- [ ] 1.1 Rake the leaves\n- [ ] 1.2 Oil the gate's hinges\n",
         ),
         ("- [ ] 1. Rake the leaves\n", "- [ ] 1. Rake up all leaves\n"),
+        ("- [ ] 1.1 Only task\n", "- [ ] 1.1 Only chore\n"),
         ("- [ ] 1.1 Rake\n- [ ] 1.2 Oil\n- [ ] 1.3 Mow\n", "- [ ] 1.1 Rake\n- [ ] 1.2 Grease\n- [ ] 1.3 Mow\n"),
         ("## A\n- [ ] 1.1 Rake the leaves\n", "## B\n- [x] 2.4 Rake the leaves\n"),
     ] {

@@ -77,6 +77,8 @@ pub(crate) struct Overlay {
     chains: HashMap<RecordId, Chain, HashIds>,
     members: HashMap<Family, HashSet<RecordId, HashIds>, HashIds>,
     families: Families,
+    /// The newest revision with a row of a task that moved, which `members` may list under its other file.
+    transferred: Revision,
     drops: u64,
     /// Applied changes with rows that SQLite hasn't got, in order.
     recent: VecDeque<Arc<Recorded>>,
@@ -131,6 +133,7 @@ impl Overlay {
             chains: HashMap::default(),
             members: HashMap::default(),
             families: Families::default(),
+            transferred: Revision::default(),
             drops: 0,
             recent: VecDeque::new(),
         }
@@ -169,6 +172,13 @@ impl Overlay {
                 self.members.entry(family).or_default().insert(row.id);
                 Chain { family, rows: SmallVec::new() }
             });
+            if row.is_transfer() {
+                // Its deleted place in the other file is gone.
+                self.families.clear();
+            }
+            if row.is_transfer() || chain.family != family {
+                self.transferred = revision;
+            }
             chain.rows.push((revision, RecordedRow::new(change, at)));
         }
     }
@@ -354,7 +364,7 @@ impl Overlay {
         let is_later =
             |id: &RecordId| self.chains.get(id).and_then(|chain| chain.rows.last()).is_some_and(|(made, _)| *made > at);
         let is_changed = self.members.get(&family).is_some_and(|members| members.iter().any(is_later));
-        if is_same_base && self.flushed <= at && !is_changed {
+        if is_same_base && self.flushed.max(self.transferred) <= at && !is_changed {
             self.families.keep(family, Arc::clone(siblings));
         }
     }

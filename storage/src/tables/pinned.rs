@@ -165,10 +165,13 @@ impl TablesView {
 
     fn family_of(&self, family: Family, known: &KnownPast) -> Result<PinnedFamily, TablesError> {
         let mut reading = Reading { view: self, base: &known.base, connection: None };
-        let then = match reading.remembered(known)? {
+        let mut then = match reading.remembered(known)? {
             Some(then) => then,
             None => reading.read(family, known)?,
         };
+        // It holds a connection.
+        drop(reading);
+        then.found.extend(self.place_transferred(family, &mut then.siblings)?);
         let live = then.siblings.live().filter_map(|(_, id)| Some((id, Arc::clone(then.found.get(&id)?))));
         Ok(PinnedFamily { live: live.collect(), siblings: Arc::new(then.siblings) })
     }

@@ -247,6 +247,11 @@ impl Outline {
     pub(crate) fn keeps_place(&self) -> bool {
         self.previous.is_some() && self.is_live && !self.is_moved
     }
+
+    /// Whether it inserts an existing task into another file.
+    pub(crate) fn is_transfer(&self) -> bool {
+        self.previous.is_some() && self.name == "inserted"
+    }
 }
 
 impl RecordedRow {

@@ -53,6 +53,11 @@ impl TablesView {
         Ok(Self { shared: Arc::clone(shared), at, lane, now: ClusterTime::default() })
     }
 
+    /// The newest state, in the same lane.
+    pub(super) fn advanced(&self) -> Result<Self, TablesError> {
+        Self::newest(&self.shared, self.lane)
+    }
+
     /// The state at `at`.
     pub(crate) fn pinned(shared: &Arc<Shared>, at: Revision) -> Result<Self, TablesError> {
         let (applied, horizon, base) = {
@@ -84,7 +89,7 @@ impl TablesView {
     }
 
     /// A version, the newest at or before `at`, which isn't after the view's own revision.
-    fn version_at(&self, id: RecordId, at: Revision) -> Result<Option<Arc<Stored>>, TablesError> {
+    pub(super) fn version_at(&self, id: RecordId, at: Revision) -> Result<Option<Arc<Stored>>, TablesError> {
         Ok(self.summed_at(id, at)?.map(|(stored, _)| stored))
     }
 
@@ -178,6 +183,7 @@ impl TablesView {
                 siblings.set(id, row.front().order, is_live);
             }
         }
+        self.place_transferred(family, &mut siblings)?;
         self.refuse_compacted_since(self.at)?;
         let siblings = Arc::new(siblings);
         self.shared.overlay_mut()?.keep_family(family, &siblings, self.at, (&base, horizon));
@@ -212,9 +218,11 @@ impl TablesView {
         ids.extend(
             rows.iter().map(RecordedRow::outline).filter(|row| row.version.revision() > since).map(|row| row.id),
         );
+        ids.extend(self.transferred(family)?);
         let mut changed = Vec::with_capacity(ids.len());
         for id in ids {
-            let now = self.version_at(id, self.at)?.filter(|now| now.version.revision() > since);
+            let now =
+                self.version_at(id, self.at)?.filter(|now| now.version.revision() > since && now.parent == family.1);
             let Some(now) = now else { continue };
             let then = match past.remove(&id) {
                 Some(sealed) => Some(self.open(id, &sealed)?),

@@ -134,7 +134,10 @@ impl<'v, V: View> Worker<'v, V> {
 
     /// The deletion before a row that restores what isn't there at the start: the history has let go of it.
     fn let_go(&self, row: &Row) -> Option<Arc<Stored>> {
-        let is_restored = matches!(row.fact, Some(Fact::BlockRestored { .. } | Fact::ChangeRestored { .. }));
+        let is_restored = matches!(
+            row.fact,
+            Some(Fact::BlockInserted { .. } | Fact::BlockRestored { .. } | Fact::ChangeRestored { .. })
+        );
         let version = row.previous.filter(|previous| is_restored && previous.revision() <= self.from)?;
         let Stored { kind, parent, order, .. } = &*row.stored;
         Some(Arc::new(Stored { version, kind: *kind, parent: *parent, order: order.clone(), record: None }))

@@ -63,6 +63,8 @@ struct Progress {
     deleted: usize,
     /// Conflicts that operations settled.
     resolved: Vec<RecordId>,
+    /// The blockers of tasks from other files. They are set last, as they may move in this edit too.
+    moved_blockers: Vec<(RecordId, BTreeSet<RecordId>)>,
 }
 
 /// A block that an operation is about.
@@ -121,6 +123,7 @@ impl Edit<'_> {
             stale: Vec::new(),
             deleted: 0,
             resolved: Vec::new(),
+            moved_blockers: Vec::new(),
         };
         for op in self.ops {
             match self.apply(scratch, &mut progress, op) {
@@ -131,6 +134,9 @@ impl Edit<'_> {
         }
         if !progress.stale.is_empty() {
             return Err(Halt::Outcome(Outcome::Stale { revision: scratch.revision(), fields: progress.stale }));
+        }
+        for (id, on) in std::mem::take(&mut progress.moved_blockers) {
+            self.restore_blockers(scratch, &mut progress, id, on)?;
         }
         self.check_count(scratch, progress.created.len())?;
         progress.created.append(&mut progress.conflicts);
@@ -262,7 +268,10 @@ impl Edit<'_> {
     fn any_target<V: View>(&self, scratch: &Scratch<'_, V>, id: RecordId) -> Decided<Target, V> {
         let stored = known(scratch, RowKind::Block, id)?;
         if stored.parent != self.change {
-            return Err(invalid(format!("block {id} is not in change {}", self.change)).into());
+            // To this change, a task that has left it is deleted.
+            let order = super::transfer::former_place(scratch, self.change, id)?;
+            let stored = Arc::new(Stored { order, parent: self.change, record: None, ..*stored });
+            return Ok(Target { id, before: Some(Arc::clone(&stored)), stored });
         }
         let before = scratch.before(id, &stored)?;
         Ok(Target { id, stored, before })
@@ -412,13 +421,19 @@ impl Edit<'_> {
         if conflict.change != self.change {
             return Err(invalid(format!("conflict {id} is not about change {}", self.change)).into());
         }
-        if let Some(settled) = &conflict.settled {
+        let is_overwrite = conflict.is_overwrite() && scratch.level() >= crate::level::Level(5);
+        if let Some(settled) = conflict.settled.as_ref().filter(|_| !is_overwrite) {
             progress.stale_at(id, "settlement", changed_at(&stored, settled.at));
             return Ok(());
         }
         let settled =
             Settled { at: scratch.revision(), author: self.cause.author.to_owned(), settlement: settlement.clone() };
-        scratch.change(id, &stored, Fact::ConflictSettled(settled))?;
+        let fact = if is_overwrite {
+            Fact::ConflictRestored { settled: Some(settled) }
+        } else {
+            Fact::ConflictSettled(settled)
+        };
+        scratch.change(id, &stored, fact)?;
         progress.resolved.push(id);
         Ok(())
     }

@@ -20,6 +20,7 @@ mod retention;
 mod rights;
 mod rollback;
 mod task;
+mod transfer;
 
 pub(crate) use rollback::ROLLBACK_NOT_FIRST;
 

@@ -97,7 +97,7 @@ impl Places {
             Anchor::After(id) => {
                 let stored = known(scratch, RowKind::Block, id)?;
                 if stored.parent != self.change {
-                    return Err(invalid(format!("block {id} is not in change {}", self.change)).into());
+                    return super::transfer::former_place(scratch, self.change, id).map(Some);
                 }
                 Ok(Some(stored.order.clone()))
             }

@@ -23,6 +23,7 @@ use crate::limits::{self, check};
 use crate::outcome::{Outcome, Reject, StaleField};
 use crate::record::{
     Attached, Block, Claim, Conflict, Overlay, Record, RowKind, Settled, SettledBy, Settlement, Strategy, TaskFields,
+    Transfer,
 };
 use crate::scratch::Scratch;
 use crate::view::{Changed, Stored, View};
@@ -51,6 +52,8 @@ struct Found {
     at: Revision,
     author: String,
     steps: Vec<Step>,
+    /// Tasks that are in another file now.
+    returning: Vec<Changed>,
     stale: Vec<StaleField>,
     /// The project that is being searched was deleted, together with the drafts of its branches.
     restores_project: bool,
@@ -63,8 +66,14 @@ impl Rollback {
             return Err(invalid(ROLLBACK_NOT_FIRST).into());
         }
         let author = cause.author.to_owned();
-        let mut found =
-            Found { at: scratch.revision(), author, steps: Vec::new(), stale: Vec::new(), restores_project: false };
+        let mut found = Found {
+            at: scratch.revision(),
+            author,
+            steps: Vec::new(),
+            returning: Vec::new(),
+            stale: Vec::new(),
+            restores_project: false,
+        };
         match self.scope {
             Scope::All => {
                 for (_, project) in scratch.children(RowKind::Project, RecordId::ROOT)? {
@@ -85,7 +94,7 @@ impl Rollback {
         if !found.stale.is_empty() {
             return Err(Halt::Outcome(Outcome::Stale { revision: scratch.revision(), fields: found.stale }));
         }
-        self.take(scratch, cause, found.steps)
+        self.take(scratch, cause, found)
     }
 
     fn check_revisions<V: View>(&self, scratch: &Scratch<'_, V>) -> Decided<(), V> {
@@ -177,7 +186,9 @@ impl Rollback {
                 (None, _) => return Ok(()),
             }
         }
-        for changed in scratch.changed(RowKind::Block, id, self.to)? {
+        self.look_for_departed(scratch, found, id)?;
+        for mut changed in scratch.changed(RowKind::Block, id, self.to)? {
+            changed.then.take_if(|then| then.parent != id);
             let is_withdrawn = changed.now.record.is_none() && overlay_then.drafts.contains(&changed.id);
             if deleted.is_none() && overlay.as_ref().is_some_and(|overlay| is_withdrawn || overlay.governs(changed.id))
             {
@@ -206,6 +217,23 @@ impl Rollback {
         }
     }
 
+    fn look_for_departed<V: View>(
+        &self,
+        scratch: &Scratch<'_, V>,
+        found: &mut Found,
+        change: RecordId,
+    ) -> Decided<(), V> {
+        for id in scratch.children(RowKind::Attachment, change)?.iter().filter_map(|(key, _)| Transfer::task_of(key)) {
+            let then = scratch.get_at(id, self.to)?.filter(|then| then.parent == change && then.record.is_some());
+            if let Some(now) = scratch.get(id)?.filter(|now| now.parent != change && then.is_some()) {
+                let changed = Changed { id, now, then };
+                self.note_stale(found, &changed);
+                found.returning.push(changed);
+            }
+        }
+        Ok(())
+    }
+
     fn overlay_then<V: View>(&self, scratch: &Scratch<'_, V>, change: RecordId) -> Decided<Overlay, V> {
         let Some((id, _)) = scratch.attachment(change, Overlay::KEY)? else { return Ok(Overlay::default()) };
         Ok(Overlay::of(scratch.get_at(id, self.to)?.as_deref().and_then(Attached::of).cloned()).unwrap_or_default())
@@ -224,9 +252,9 @@ impl Rollback {
         &self,
         scratch: &mut Scratch<'_, V>,
         cause: Cause<'_>,
-        steps: Vec<Step>,
+        Found { steps, returning, .. }: Found,
     ) -> Decided<Vec<RecordId>, V> {
-        if steps.is_empty() {
+        if steps.is_empty() && returning.is_empty() {
             return Ok(Vec::new());
         }
         let what = match self.scope {
@@ -251,6 +279,10 @@ impl Rollback {
                 }
                 now = scratch.get(id)?.unwrap_or(now);
             }
+        }
+        for changed in &returning {
+            move_back(scratch, changed)?;
+            waiting.push(changed.id);
         }
         if self.scope != Scope::All {
             // Tasks outside of the scope may wait by now for some inside.
@@ -287,6 +319,21 @@ impl Found {
             Some(_) | None => Vec::new(),
         }
     }
+}
+
+/// Returns a task to the file that it was in, even from a file outside the scope: it can't be in both.
+fn move_back<V: View>(scratch: &mut Scratch<'_, V>, changed: &Changed) -> Decided<(), V> {
+    let Some(Record::Block(then)) = then_of(changed) else { return Ok(()) };
+    let stored = super::transfer::move_to(scratch, changed.id, then.change, &then.order.value, &line_of(then))?;
+    scratch.change(changed.id, &stored, restored(then))?;
+    if let Some(Record::Block(now)) = now_of(changed)
+        && let Some(claim) =
+            claim_of(now).filter(|claim| claim_of(then).is_some_and(|then| then.holder == claim.holder))
+    {
+        let stored = known(scratch, RowKind::Block, changed.id)?;
+        scratch.change(changed.id, &stored, Fact::Claimed { claim: claim.clone(), fields: Vec::new(), mark: None })?;
+    }
+    Ok(())
 }
 
 fn now_of(changed: &Changed) -> Option<&Record> {
@@ -341,13 +388,16 @@ fn claim_of(block: &Block) -> Option<&Claim> {
 fn restored(then: &Block) -> Fact {
     let new = TaskFields::default();
     let fields = then.task.iter().flat_map(|task| task.values()).filter(|field| !new.has(field)).collect();
-    let block = NewBlock {
-        kind: then.kind,
-        lead: then.lead.clone(),
-        mark: then.mark.value.clone(),
-        text: then.text.value.clone(),
-    };
-    Fact::BlockRestored { order: then.order.value.clone(), block, fields }
+    Fact::BlockRestored { order: then.order.value.clone(), block: line_of(then), fields }
+}
+
+fn line_of(block: &Block) -> NewBlock {
+    NewBlock {
+        kind: block.kind,
+        lead: block.lead.clone(),
+        mark: block.mark.value.clone(),
+        text: block.text.value.clone(),
+    }
 }
 
 /// Whether two versions of a block differ at most by claim and by when each field was set.

@@ -42,6 +42,8 @@ pub enum Attached {
     FileSize(usize),
     /// Of a rollback point: the project that it was created for.
     Project(RecordId),
+    /// Of a change.
+    Transfer(super::Transfer),
 }
 
 impl Attached {
@@ -74,6 +76,7 @@ impl Attached {
             Self::Redactions(_) => Redactions::KEY.to_vec(),
             Self::FileSize(_) => Self::FILE_SIZE_KEY.to_vec(),
             Self::Project(_) => Self::PROJECT_KEY.to_vec(),
+            Self::Transfer(transfer) => super::Transfer::key(transfer.task),
         }
     }
 

@@ -1,6 +1,7 @@
 //! A disagreement that is kept: two values of one field, which of them stands, and how it was settled.
 
 use super::Settlement;
+use super::{SettledBy, Strategy};
 use crate::id::{RecordId, Revision};
 use serde::{Deserialize, Serialize};
 
@@ -84,7 +85,33 @@ pub struct Settled {
     pub settlement: Settlement,
 }
 
+impl Settlement {
+    /// Marks a conflict as the record of an overwritten edit. `value` replaced the conflict's `runtime` value.
+    #[must_use]
+    pub fn overwrite(value: Option<String>) -> Self {
+        Self { strategy: Strategy::LastWriteWins, by: SettledBy::System, value }
+    }
+
+    /// See [`Self::overwrite`].
+    #[must_use]
+    pub fn is_overwrite(&self) -> bool {
+        (self.strategy, self.by) == (Strategy::LastWriteWins, SettledBy::System)
+    }
+}
+
 impl Conflict {
+    /// Whether it records an overwritten edit that has not been restored or dismissed.
+    #[must_use]
+    pub fn is_overwrite(&self) -> bool {
+        self.settled.as_ref().is_some_and(|settled| settled.settlement.is_overwrite())
+    }
+
+    /// Whether its values are paths: two checkouts have moved its file to different ones.
+    #[must_use]
+    pub fn is_about_path(&self) -> bool {
+        self.block.is_none() && self.field == "place"
+    }
+
     /// How much it matters: a function of what it is about, so that it needs no place in the record.
     #[must_use]
     pub fn severity(&self) -> Severity {

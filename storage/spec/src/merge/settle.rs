@@ -51,6 +51,8 @@ pub struct Settled<I> {
     pub ops: Vec<Op<I>>,
     /// The identity of each block of local; `None` = new.
     pub local_ids: Vec<Option<I>>,
+    /// For each insert among `ops`, in order, the index of its block in local.
+    pub inserted: Vec<usize>,
     /// What applying `ops` to the current state prints.
     pub text: String,
     /// The conflicts of the merge, in its order.
@@ -79,7 +81,7 @@ pub fn settle<I: Copy + Ord + Debug>(
     current: &[Known<I>],
     strategies: &Strategies,
 ) -> Settled<I> {
-    let mut settler = Settler::new(merge.ops, base, &local.blocks, &merge.local_ids, current);
+    let mut settler = Settler::new(merge.ops, &merge.inserted, base, &local.blocks, &merge.local_ids, current);
     let mut decisions: Vec<Decision> =
         merge.conflicts.iter().map(|conflict| settler.decide(conflict, strategies.of(conflict.field))).collect();
     keep_additions(&merge.conflicts, &mut decisions);
@@ -98,7 +100,8 @@ pub fn settle<I: Copy + Ord + Debug>(
     };
     let conflicts = merge.conflicts.into_iter().zip(decisions).map(settled).collect();
     let text = print(placed.iter().map(|placed| &placed.block));
-    Settled { ops: settler.ops, local_ids: merge.local_ids, text, conflicts }
+    let inserted = settler.inserts.iter().enumerate().filter_map(|(at, insert)| insert.map(|_| at)).collect();
+    Settled { ops: settler.ops, local_ids: merge.local_ids, inserted, text, conflicts }
 }
 
 /// The cluster deleted a task without knowing of a line that was added to it: that line stays until somebody decides, and what it belongs
@@ -136,6 +139,7 @@ struct Settler<'a, I> {
 impl<'a, I: Copy + Ord + Debug> Settler<'a, I> {
     fn new(
         ops: Vec<Op<I>>,
+        inserted: &[usize],
         base: &'a [Known<I>],
         local: &'a [Block],
         local_ids: &[Option<I>],
@@ -147,11 +151,8 @@ impl<'a, I: Copy + Ord + Debug> Settler<'a, I> {
         let mut inserts = vec![None; local.len()];
         let mut revived: BTreeMap<String, Vec<usize>> = BTreeMap::new();
         let (mut companions, mut added) = (Vec::new(), BTreeSet::new());
-        // a merge inserts blocks of local in the order of local, so one walk tells which insert brings which
-        let mut brought = ops.iter().filter_map(inserted).enumerate().peekable();
-        for (slot, (block, id)) in inserts.iter_mut().zip(local.iter().zip(local_ids)) {
-            let is_absent = id.is_none_or(|id| !current.contains_key(&id));
-            if let Some((insert, _)) = brought.next_if(|(_, inserted)| is_absent && *inserted == block) {
+        for (insert, &at) in inserted.iter().enumerate() {
+            if let (Some(slot), Some(block), Some(id)) = (inserts.get_mut(at), local.get(at), local_ids.get(at)) {
                 *slot = Some(insert);
                 let known = id.and_then(|id| base.get(&id));
                 companions.extend(known.filter(|known| known.content == block.content).map(|_| insert));
@@ -332,13 +333,6 @@ fn our_wording<I: Copy>(id: I, base: Option<&Block>, ours: &Block, theirs: &Bloc
     }
     let (lead, text) = (ours.content.lead.clone(), ours.content.text.clone());
     vec![Op::SetText { id, lead, text, kind: ours.kind }, Op::SetMark { id, mark: ours.content.mark.clone() }]
-}
-
-fn inserted<I>(op: &Op<I>) -> Option<&Block> {
-    match op {
-        Op::Insert { block, .. } => Some(block),
-        Op::SetText { .. } | Op::SetMark { .. } | Op::Move { .. } | Op::Delete { .. } => None,
-    }
 }
 
 fn deleted<I: Copy>(op: &Op<I>) -> Option<I> {

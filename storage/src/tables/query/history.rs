@@ -30,6 +30,8 @@ pub(super) struct History<'v> {
     record: RecordId,
     /// The kinds of the records that belong to it and count too.
     kinds: &'v [RowKind],
+    /// Tasks that have moved into or out of it.
+    transferred: Vec<RecordId>,
     /// Versions that SQLite may not have yet.
     here: BTreeMap<EventId, RecordedRow>,
     base: Arc<Base>,
@@ -40,6 +42,8 @@ impl<'v> History<'v> {
     /// Looks into the overlay, which must be done before SQLite is asked: what is written meanwhile is in both, and never in none.
     pub(super) fn begin(view: &'v TablesView, record: RecordId, kinds: &'v [RowKind]) -> Result<Self, TablesError> {
         let at = view.revision();
+        let transferred =
+            if kinds.contains(&RowKind::Block) { view.transferred((RowKind::Block, record))? } else { Vec::new() };
         let overlay = view.shared().overlay()?;
         let (mut rows, base) = overlay.look_chain(record, at);
         for kind in kinds {
@@ -48,9 +52,10 @@ impl<'v> History<'v> {
                 rows.extend(overlay.look_chain(member.outline().id, at).0);
             }
         }
+        rows.extend(transferred.iter().flat_map(|id| overlay.look_chain(*id, at).0));
         let horizon = overlay.retention().horizon;
         let here = rows.into_iter().map(|row| (row.outline().version, row)).collect();
-        Ok(Self { view, record, kinds, here, base, horizon })
+        Ok(Self { view, record, kinds, transferred, here, base, horizon })
     }
 
     /// Gives `take` those before `before`, newest first, until it answers `false`.
@@ -66,7 +71,8 @@ impl<'v> History<'v> {
             }
             let Some(opened) = self.opened(&connection, version, id)? else { continue };
             let is_gone = is_gone(version, opened.stored.record.is_some(), self.horizon);
-            if !is_gone && !take(opened) {
+            let is_elsewhere = id != self.record && opened.stored.parent != self.record;
+            if !is_gone && !is_elsewhere && !take(opened) {
                 break;
             }
         }
@@ -80,9 +86,13 @@ impl<'v> History<'v> {
         for kind in self.kinds {
             numbers.extend(read::family_versions(connection, *kind, self.record, at)?);
         }
+        for id in &self.transferred {
+            numbers.extend(read::record_versions(connection, *id, at)?);
+        }
         numbers.retain(|(version, _)| !self.here.contains_key(version));
         numbers.extend(self.here.iter().map(|(version, row)| (*version, row.outline().id)));
         numbers.sort_unstable_by_key(|(version, _)| Reverse(*version));
+        numbers.dedup();
         let mut behind = BTreeSet::new();
         numbers.retain(|(version, id)| version.revision() > self.horizon || behind.insert(*id));
         Ok(numbers)

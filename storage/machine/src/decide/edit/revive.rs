@@ -5,24 +5,25 @@
 //!   deleted or back again after `base`              stale: two proposers saw one task come back, or somebody deletes it once more
 //!   anything else: let go of, elsewhere, not gone   a new block, as an insert makes it
 //! ```
+//! Since level 5, it may come back in another file of its project.
+//!
 //! Either way one id joins those that the edit created, so a proposer needn't know which of them it will be.
 
 use super::{Edit, Progress, block_of, status_after};
 use crate::command::{Anchor, NewBlock, TaskField};
 use crate::decide::task::{check_transition, set_blockers};
+use crate::decide::transfer;
 use crate::decide::{Decided, check_new_block, first_status};
 use crate::event::Fact;
 use crate::id::{RecordId, Revision};
 use crate::record::{Block, KIND_TASK, OrderKey, RowKind, TaskFields};
 use crate::scratch::Scratch;
 use crate::view::{Stored, View};
-use std::sync::Arc;
+use std::collections::BTreeSet;
 
 /// A task that was deleted.
 struct Gone {
     id: RecordId,
-    /// Its deletion.
-    stored: Arc<Stored>,
     /// What it was last.
     block: Block,
 }
@@ -37,7 +38,12 @@ impl Edit<'_> {
         new: &NewBlock,
     ) -> Decided<(), V> {
         check_new_block(new)?;
-        let known = scratch.get(id)?.filter(|stored| stored.kind == RowKind::Block && stored.parent == self.change);
+        let mut known = scratch.get(id)?.filter(|stored| stored.kind == RowKind::Block);
+        if let Some(other) = known.as_ref().filter(|stored| stored.parent != self.change)
+            && (other.record.is_some() || !transfer::is_allowed(scratch, other.parent, self.change)?)
+        {
+            known = None;
+        }
         if let Some(stored) = &known
             && stored.version.revision() > self.base
         {
@@ -46,7 +52,7 @@ impl Edit<'_> {
         }
         let order = progress.places.insert(scratch, after)?;
         let gone = match known.filter(|stored| stored.record.is_none() && new.kind == KIND_TASK) {
-            Some(stored) => gone(scratch, id, stored)?,
+            Some(stored) => gone(scratch, id, &stored)?,
             None => None,
         };
         if let Some(gone) = gone {
@@ -61,7 +67,7 @@ impl Edit<'_> {
         &self,
         scratch: &mut Scratch<'_, V>,
         progress: &mut Progress,
-        Gone { id, stored, block }: Gone,
+        Gone { id, block }: Gone,
         order: OrderKey,
         new: &NewBlock,
     ) -> Decided<(), V> {
@@ -73,27 +79,43 @@ impl Edit<'_> {
         let is_kept = |field: &TaskField| !matches!(field, TaskField::Status(_) | TaskField::BlockedBy(_));
         let values = task.values().into_iter().filter(is_kept).chain([TaskField::Status(status)]);
         let fields = values.filter(|field| !unset.has(field)).collect();
+        let stored = transfer::move_to(scratch, id, self.change, &order, new)?;
         scratch.change(id, &stored, Fact::BlockRestored { order, block: new.clone(), fields })?;
         progress.created.push(id);
         if let Some(claim) = task.claim.value.clone().filter(|claim| claim.holds_at(self.cause.now)) {
             let now = scratch.get(id)?.unwrap_or(stored);
             scratch.change(id, &now, Fact::Claimed { claim, fields: Vec::new(), mark: None })?;
         }
-        if !task.blocked_by.value.is_empty()
+        let on = task.blocked_by.value.clone();
+        if block.change == self.change {
+            return self.restore_blockers(scratch, progress, id, on);
+        }
+        progress.moved_blockers.push((id, on));
+        Ok(())
+    }
+
+    pub(super) fn restore_blockers<V: View>(
+        &self,
+        scratch: &mut Scratch<'_, V>,
+        progress: &mut Progress,
+        id: RecordId,
+        mut on: BTreeSet<RecordId>,
+    ) -> Decided<(), V> {
+        if !on.is_empty()
             && let Some(now) = scratch.get(id)?
+            && let Some(task) = block_of(&now).and_then(|block| block.task.as_ref())
         {
-            let on = task.blocked_by.value.clone();
-            let conflict = set_blockers(scratch, self.cause.author, self.change, id, &now, on)?;
-            progress.conflicts.extend(conflict);
+            on.extend(&task.blocked_by.value);
+            progress.conflicts.extend(set_blockers(scratch, self.cause.author, self.change, id, &now, on)?);
         }
         Ok(())
     }
 }
 
 /// What a deleted block was last; `None` where that was no task, or where one entry made and deleted it.
-fn gone<V: View>(scratch: &Scratch<'_, V>, id: RecordId, stored: Arc<Stored>) -> Decided<Option<Gone>, V> {
+fn gone<V: View>(scratch: &Scratch<'_, V>, id: RecordId, stored: &Stored) -> Decided<Option<Gone>, V> {
     let before = Revision(stored.version.revision().0.saturating_sub(1));
     let last = scratch.get_at(id, before)?;
     let block = last.as_deref().and_then(block_of).filter(|block| block.task.is_some()).cloned();
-    Ok(block.map(|block| Gone { id, stored, block }))
+    Ok(block.map(|block| Gone { id, block }))
 }
