@@ -20,6 +20,7 @@ mod available;
 mod bank;
 mod claims;
 mod coverage;
+mod exemptions;
 mod files;
 mod git;
 mod identity;

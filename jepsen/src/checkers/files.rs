@@ -17,7 +17,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-use super::{Operation, holds, operations, unknown, violated};
+use super::exemptions::{Exemption, Tally};
+use super::{Operation, operations, unknown, violated};
 use crate::faults::{AgentFault, Fault};
 use crate::history::{Entry, Process};
 use crate::verdict::Verdict;
@@ -73,21 +74,25 @@ pub(super) fn check(entries: &[Entry]) -> Verdict {
         );
     }
     let checkouts: BTreeSet<&str> = seen.iter().map(|seen| seen.checkout).collect();
-    let again = entries.iter().filter(|entry| entry.function == "back").flat_map(|entry| texts(&entry.value)).count();
-    let twice: BTreeSet<&str> = seen.iter().flat_map(|seen| &seen.twice).copied().collect();
     let waits = saves.iter().flat_map(|save| texts(&save.asked()["adds"]).filter_map(|token| git.waited(save, token)));
     let late = waits.max().unwrap_or_default().div_ceil(1_000_000_000);
-    let excused = tasks.excused.iter().filter(|(token, last)| misplaced(token, last, &seen).is_some()).count();
-    holds(
-        NAME,
-        format!(
-            "{} saves of {} tasks: none lost, and {} files identical; a new task reached the cluster within {late} s; {again} came back once, {} were duplicated, and {excused} were undone by git and a power cut",
-            saves.len(),
-            tasks.written.len(),
-            checkouts.len(),
-            twice.len(),
-        ),
-    )
+    let summary = format!(
+        "{} saves of {} tasks, and {} files identical; a new task reached the cluster within {late} s",
+        saves.len(),
+        tasks.written.len(),
+        checkouts.len()
+    );
+    let mut tally = tasks.exemptions(&seen);
+    for entry in entries.iter().filter(|entry| entry.workload.as_deref() == Some(NAME)) {
+        match &*entry.function {
+            "back" => texts(&entry.value).for_each(|token| tally.note(Exemption::Returned, token)),
+            "torn" => {
+                tally.note(Exemption::TornByPowerCut, &format!("{} {}", entry.value["checkout"], entry.value["file"]));
+            }
+            _ => {}
+        }
+    }
+    tally.verdict(NAME, &summary, tasks.written.len())
 }
 
 /// What the saves of a run ask of its end.
@@ -103,6 +108,8 @@ struct Tasks<'a> {
     in_doubt: BTreeSet<&'a str>,
     /// The line that each was given last, and by which save.
     lines: BTreeMap<&'a str, (&'a str, Operation<'a>)>,
+    /// The last line of each task, if it may be missing for this reason.
+    unsure_lines: BTreeMap<&'a str, (&'a str, Exemption)>,
     /// Those that git may have doubled.
     doubled: BTreeSet<&'a str>,
 }
@@ -128,11 +135,46 @@ impl<'a> Tasks<'a> {
             if git.may_keep_old_words(save, token) {
                 self.doubled.insert(token);
             }
-            match line.as_str().filter(|_| save.is_ok() && !git.may_take_back(save, None)) {
-                Some(line) => self.lines.insert(token, (line, *save)),
-                None => self.lines.remove(token.as_str()),
-            };
+            self.lines.remove(token.as_str());
+            self.unsure_lines.remove(token.as_str());
+            let Some(line) = line.as_str() else { continue };
+            if !save.is_ok() {
+                self.unsure_lines.insert(token, (line, Exemption::FailedSave));
+            } else if git.may_take_back(save, None) {
+                self.unsure_lines.insert(token, (line, Exemption::WordingUndone));
+            } else {
+                self.lines.insert(token, (line, *save));
+            }
         }
+    }
+
+    /// The deviations that [`Tasks::check`] has let pass.
+    fn exemptions(&self, seen: &[Seen<'_>]) -> Tally {
+        let mut tally = Tally::default();
+        let sure = self.places.iter().filter(|(token, _)| !self.excused.contains_key(*token));
+        for (token, last) in sure.chain(&self.excused) {
+            if misplaced(token, last, seen).is_some() {
+                tally.note(
+                    if self.in_doubt.contains(token) { Exemption::FailedSave } else { Exemption::LineUndone },
+                    token,
+                );
+            } else if seen.iter().any(|at| last.file == Some(at.file) && !at.tokens.contains(token)) {
+                tally.note(Exemption::OnlyInConflict, token);
+            }
+        }
+        let sure = self.lines.iter().map(|(token, (line, _))| (*token, (*line, Exemption::OnlyInConflict)));
+        for (token, (line, exemption)) in sure.chain(self.unsure_lines.clone()) {
+            if seen.iter().any(|at| at.tokens.contains(token) && !at.lines.contains(line)) {
+                tally.note(exemption, token);
+            }
+        }
+        for token in seen.iter().flat_map(|at| &at.twice) {
+            tally.note(
+                if self.doubled.contains(token) { Exemption::DuplicateByGit } else { Exemption::DuplicateWithConflict },
+                token,
+            );
+        }
+        tally
     }
 
     fn check(&self, seen: &[Seen<'_>]) -> Option<Verdict> {

@@ -238,12 +238,15 @@ async fn blocks(worker: &Worker, project: RecordId, plan: &str) -> Result<Vec<Ro
     Ok(worker.client().document(worker.newest(), change.id).await.map_err(failed)?.value.blocks)
 }
 
-/// The tokens in all conflicts, open or settled, by their plans.
+/// The tokens in all conflicts, open or settled, by their plans. The record of an overwritten edit excuses nothing.
 async fn conflicts(worker: &Worker, project: RecordId) -> Result<BTreeMap<String, Vec<String>>, Failure> {
     let found = worker.client().conflicts(worker.newest(), Some(project), None, true).await;
     let mut tokens: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for conflict in found.map_err(|error| Failure::of_read(&error))?.value {
         let record = &conflict.row.record;
+        if record.is_overwrite() {
+            continue;
+        }
         let of_plan = tokens.entry(conflict.change_path).or_default();
         for value in [&record.base, &record.spec, &record.runtime].into_iter().flatten() {
             of_plan.extend(text::tokens(value).into_iter().map(str::to_owned));
