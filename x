@@ -312,13 +312,11 @@ cmd_selftest() {
   dev_binaries -p zyflow-jepsen
   exec "$CARGO_TARGET_DIR/debug/jepsen" self-test --planted "$CARGO_TARGET_DIR/planted/zyflowd" "$@"
 }
-# Random schedules of the rules of checkouts: how many, from which seed on. A twentieth as many are days of three people at work.
+# Random schedules of live sync: how many, from which seed on. A twentieth as many have careful writers, and a day of work.
 cmd_model() {
-  local count="${1:-1000000}" seed="${2:-1}"
-  ZYFLOW_MODEL_SCHEDULES="$count" ZYFLOW_MODEL_SEED="$seed" \
-    cargo test --release --quiet -p zyflow-checkout --lib model::world::random -- --nocapture
-  ZYFLOW_MODEL_SCHEDULES="$((count / 20 + 1))" ZYFLOW_MODEL_SEED="$seed" \
-    cargo test --release --quiet -p zyflow-checkout --lib model::world::a_day -- --nocapture
+  local count="${1:-1000000}" seed="${2:-1}" run=(cargo test --release --quiet -p zyflow-model --lib -- --nocapture --test-threads 1)
+  ZYFLOW_MODEL_SCHEDULES="$count" ZYFLOW_MODEL_SEED="$seed" "${run[@]}" world::random
+  ZYFLOW_MODEL_SCHEDULES="$((count / 20 + 1))" ZYFLOW_MODEL_SEED="$seed" "${run[@]}" world::a_day world::what_was_deleted
 }
 # A whole cluster in simulated time, so many hours of it. As a release build: the seeds of `./x test` run with openraft's own assertions.
 cmd_sim() { prepare_node --release; ZYFLOW_SIM_HOURS="${1:-1}" cargo test --release --quiet -p zyflow-node -p zyflow-client -p zyflow-tests --test sim; }

@@ -68,6 +68,7 @@ const EDGES: &[(&str, &[&str])] = &[
     ),
     ("tests", &["*"]),
     ("bench", &["*"]),
+    ("model", &["checkout", "machine", "spec"]),
     ("features", &[]),
     ("testkit", &[]),
     ("jepsen", &["*"]),
@@ -220,6 +221,34 @@ fn the_modules_of_the_node_import_only_from_lower_layers() {
         }
     }
     assert_none("node/src/lib.rs lists the layers", &violations);
+}
+
+#[test]
+fn the_parts_of_live_sync_form_no_cycle_and_each_type_is_in_one_file() {
+    let words =
+        |text: &str| text.split(|c: char| !c.is_alphanumeric() && c != '_').map(str::to_owned).collect::<Vec<_>>();
+    let mut violations = Vec::new();
+    for folder in ["client/checkout/src/sync/", "client/checkout/src/reconcile/"] {
+        let mut imports = BTreeMap::<_, Vec<_>>::new();
+        for (file, text) in sources() {
+            let Some(module) = file.strip_prefix(folder).filter(|name| !name.starts_with("tests")) else { continue };
+            let used = text.split("\nuse super::").skip(1).filter_map(|rest| rest.split([';', ':']).next());
+            imports.insert(module.replace(".rs", ""), used.flat_map(words).collect());
+            for line in text.lines().filter(|line| line.starts_with("impl")) {
+                let is_own = |name: &String| {
+                    name.len() > 1 && ["struct", "enum"].iter().any(|kind| text.contains(&format!("{kind} {name}")))
+                };
+                violations.extend((!words(line).iter().any(is_own)).then(|| format!("{file}: {line}")));
+            }
+        }
+        assert!(!imports.is_empty(), "{folder}");
+        while let Some((leaf, _)) = imports.iter().find(|(_, used)| used.iter().all(|name| !imports.contains_key(name)))
+        {
+            imports.remove(&leaf.clone());
+        }
+        violations.extend(imports.keys().map(|module| format!("{folder}{module}.rs depends on a cycle")));
+    }
+    assert_none("live sync", &violations);
 }
 
 #[test]

@@ -9,10 +9,10 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::sync::oneshot;
 use tokio::time::{sleep, timeout};
-use zyflow_checkout::team::{FILE, PROJECT};
 use zyflow_machine::command::{Anchor, Author, BlockOp, Body, Command, EditMode, NewBlock};
 use zyflow_machine::id::{RecordId, RequestId, Revision, SessionId};
 use zyflow_machine::outcome::{Outcome, Reject};
+use zyflow_model::team::{FILE, PROJECT};
 
 use crate::facts::Facts;
 use crate::node::{Ask, Machine, Read};

@@ -46,6 +46,12 @@ id_of() { tasks | awk "/ $1/ { print \$1 }"; }
 # is TITLE STATUS
 is() { tasks | has " $2 .* $1"; }
 
+# Gives the task with this word a note, for is_same_task to check.
+annotate() { id_of "$1" >"../$1.id" && zyflow task set "$(cat "../$1.id")" --note "about $1"; }
+is_same_task() { id_of "$1" | diff - "../$1.id" && zyflow task show "$(id_of "$1")" | has about; }
+
+restore() { zyflow conflict restore "$(zyflow conflict overwritten | awk "/ $1/ { print \$1 }")"; }
+
 # Returns once the agent has read everything.
 settle() { zyflow checkout rescan .; }
 

@@ -10,8 +10,8 @@
 //! seal. A record that is damaged or of another version is refused, never guessed at: forgetting a base could undo other people's
 //! edits.
 //!
-//! Order of writes, which the plan's safety argument leans on: a flight before it is proposed, an intent before the file is
-//! replaced, a shown text after.
+//! Order of writes, on which crash safety depends: a flight before it is proposed, an intent before the file is
+//! replaced, a version after.
 
 mod codec;
 mod store;
@@ -28,23 +28,26 @@ use zyflow_spec::{Block, Content, Known, keep_tasks, parse_cut, unread};
 
 /// The bytes of a record, for tests of other modules.
 #[cfg(any(test, feature = "simulation"))]
-pub(crate) mod codec_for_tests {
+#[doc(hidden)]
+pub mod codec_for_tests {
     use super::{Record, codec};
     use crate::testing::TestSeal;
 
-    pub(crate) fn encode(record: &Record) -> Vec<u8> {
+    #[must_use]
+    pub fn encode(record: &Record) -> Vec<u8> {
         codec::encode(record, &TestSeal, b"test").expect("this seal never fails")
     }
 
-    pub(crate) fn decode(bytes: &[u8]) -> Record {
+    #[must_use]
+    pub fn decode(bytes: &[u8]) -> Record {
         codec::decode(bytes, &TestSeal, b"test").expect("it was encoded here")
     }
 }
 
 pub use codec::FormatError;
-pub use store::{Binding, Loaded, Store, StoreError};
+pub use store::{Binding, Loaded, StateStore, Store, StoreError};
 
-use crate::plan::{By, SHOWN_BYTES_MAX, SHOWN_MAX, Shown};
+use crate::reconcile::{By, VERSION_BYTES_MAX, VERSIONS_MAX, Version};
 use crate::text::KnownText;
 
 /// Seals what a checkout keeps on the disk: the node gives its own key, so that no text lies about in clear.
@@ -67,15 +70,15 @@ pub trait StateSeal: Send + Sync + 'static {
 #[error(transparent)]
 pub struct SealError(#[from] pub Box<dyn StdError + Send + Sync>);
 
-/// What a checkout remembers of one file.
+/// The sync state of one file.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     /// Its path.
     pub path: String,
     /// The change it is; `None` until its creation is accepted.
     pub change: Option<RecordId>,
-    /// Texts that were on the disk, oldest first; the last one is the base. Empty until something was agreed on.
-    pub shown: Vec<Shown>,
+    /// The texts that were on disk, oldest first. Empty before the first sync.
+    pub versions: Vec<Version>,
     /// A text that was about to be written when this was stored.
     pub intent: Option<Intent>,
     /// A command that was about to be proposed when this was stored.
@@ -95,7 +98,7 @@ pub struct Intent {
     pub text: KnownText,
 }
 
-/// A command whose fate isn't known yet.
+/// A command whose outcome is unknown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Flight {
     /// Its request: proposing it again has no second effect.
@@ -104,7 +107,7 @@ pub struct Flight {
     pub body: Body,
     /// The local text whose edits it carries.
     pub text: Option<String>,
-    /// The ids of that text's blocks, as in [`crate::plan::Proposal::ids`].
+    /// The ids of that text's blocks, as in [`crate::reconcile::Proposal::ids`].
     pub ids: Vec<Option<RecordId>>,
     /// The name of the displaced file that the text comes from, where it isn't the file itself.
     pub displaced: Option<String>,
@@ -117,7 +120,7 @@ impl Record {
         Self {
             path: path.to_owned(),
             change: None,
-            shown: Vec::new(),
+            versions: Vec::new(),
             intent: None,
             flight: None,
             wrote: None,
@@ -128,29 +131,29 @@ impl Record {
     /// The text that was last agreed on.
     #[must_use]
     pub fn base(&self) -> Option<&KnownText> {
-        self.shown.last().map(|shown| &shown.text)
+        self.versions.last().map(|version| &version.text)
     }
 
-    /// What a plan takes as agreed.
+    /// Its change and versions, if it has been synced.
     #[must_use]
-    pub fn agreed(&self) -> Option<(RecordId, &[Shown])> {
+    pub fn agreed(&self) -> Option<(RecordId, &[Version])> {
         let change = self.change?;
-        (!self.shown.is_empty()).then_some((change, &self.shown[..]))
+        (!self.versions.is_empty()).then_some((change, &self.versions[..]))
     }
 
-    /// Remembers that `text` stands on the disk, as the newest. The same bytes again only renew their ids and revision. What a writer's text
-    /// says of a known task by a mark that isn't understood is still that task.
-    pub fn show(&mut self, change: RecordId, mut text: KnownText, by: By) {
+    /// Adds the newest version. If the text is the same, only its ids and revision are updated.
+    /// A task stays a task when a writer gives it an unknown mark.
+    pub fn add_version(&mut self, change: RecordId, mut text: KnownText, by: By) {
         if self.change != Some(change) {
             self.change = Some(change);
-            self.shown.clear();
+            self.versions.clear();
         }
-        if let (By::Writer, Some(last)) = (by, self.shown.last()) {
+        if let (By::Writer, Some(last)) = (by, self.versions.last()) {
             keep_tasks(&last.text.blocks, &mut text.blocks);
         }
-        match self.shown.last_mut() {
+        match self.versions.last_mut() {
             Some(last) if last.text.text() == text.text() => last.text = text,
-            Some(_) | None => self.shown.push(Shown { text, by }),
+            Some(_) | None => self.versions.push(Version { text, by }),
         }
         self.trim();
         self.look_for_unread();
@@ -163,29 +166,28 @@ impl Record {
         self.unread = unread(&blocks).iter().map(ToString::to_string).collect();
     }
 
-    /// Remembers a text that was found on the disk and holds nothing new. Nobody of this checkout may have written it (a pull, a
-    /// backup, an older state of ours), so a buffer from before it has not seen it. `is_watched` = the file was looked at since the
-    /// start, so that it came there at once.
+    /// Adds a version that has no new edit. No local writer may have seen it, as after a pull.
+    /// `is_watched` means that the file has been synced during this run.
     pub fn learn(&mut self, change: RecordId, text: KnownText, is_watched: bool) {
         let by = match self.agreed() {
             None => By::Writer,
             Some(_) if is_watched => By::Us,
             Some(_) => By::Found,
         };
-        self.show(change, text, by);
+        self.add_version(change, text, by);
     }
 
-    /// Remembers a text that stood on the disk for a moment, under the newest one. Not where nothing is agreed on with that change:
-    /// what stands on the disk now, or the lack of a file, was not made from that text, so it can't be read against it.
-    pub fn show_below_newest(&mut self, change: RecordId, text: KnownText) {
-        if self.change != Some(change) || self.shown.is_empty() {
+    /// Adds a save that a write-back replaced at once, before the newest version.
+    /// It is ignored unless the file is synced with `change`.
+    pub fn add_crossing_version(&mut self, change: RecordId, text: KnownText) {
+        if self.change != Some(change) || self.versions.is_empty() {
             return;
         }
-        let newest = self.shown.len() - 1;
-        if self.shown[newest].text.text() != text.text() {
+        let newest = self.versions.len() - 1;
+        if self.versions[newest].text.text() != text.text() {
             // The newest was written over it, whoever wrote it first.
-            self.shown[newest].by = By::Us;
-            self.shown.insert(newest, Shown { text, by: By::Crossing });
+            self.versions[newest].by = By::Us;
+            self.versions.insert(newest, Version { text, by: By::Crossing });
             self.trim();
         }
     }
@@ -200,12 +202,12 @@ impl Record {
     /// then is known for what it is, and brings none of them back.
     #[must_use]
     pub fn without(&self, texts: &Texts) -> Cow<'_, Self> {
-        let older = self.shown.len().saturating_sub(1);
-        if !self.shown[..older].iter().any(|shown| has_any(&shown.text, texts)) {
+        let older = self.versions.len().saturating_sub(1);
+        if !self.versions[..older].iter().any(|version| has_any(&version.text, texts)) {
             return Cow::Borrowed(self);
         }
         let mut clean = self.clone();
-        for known in clean.shown[..older].iter_mut().flat_map(|shown| &mut shown.text.blocks) {
+        for known in clean.versions[..older].iter_mut().flat_map(|version| &mut version.text.blocks) {
             let Content { lead, mark, text } = &mut known.block.content;
             for text in [lead, mark, text] {
                 *text = texts.taken_out_of(text);
@@ -216,23 +218,25 @@ impl Record {
 
     /// The record without the versions from before `cutoff`, and the local edits of those. The base always stays.
     pub(crate) fn since(&self, cutoff: Revision) -> Cow<'_, Self> {
-        if self.shown.len() < 2 || self.shown[0].text.revision >= cutoff {
+        if self.versions.len() < 2 || self.versions[0].text.revision >= cutoff {
             return Cow::Borrowed(self);
         }
-        let first = self.shown.iter().position(|shown| shown.by == By::Us && shown.text.revision >= cutoff);
-        Cow::Owned(Self { shown: self.shown[first.unwrap_or(self.shown.len() - 1)..].to_vec(), ..self.clone() })
+        let first = self.versions.iter().position(|version| version.by == By::Us && version.text.revision >= cutoff);
+        Cow::Owned(Self {
+            versions: self.versions[first.unwrap_or(self.versions.len() - 1)..].to_vec(),
+            ..self.clone()
+        })
     }
 
     fn trim(&mut self) {
-        let mut bytes: usize = self.shown.iter().map(|shown| shown.text.bytes()).sum();
-        while self.shown.len() > SHOWN_MAX || (self.shown.len() > 1 && bytes > SHOWN_BYTES_MAX) {
-            bytes -= self.shown.remove(0).text.bytes();
+        let mut bytes: usize = self.versions.iter().map(|version| version.text.bytes()).sum();
+        while self.versions.len() > VERSIONS_MAX || (self.versions.len() > 1 && bytes > VERSION_BYTES_MAX) {
+            bytes -= self.versions.remove(0).text.bytes();
         }
     }
 
-    /// After a restart: whether the text that was about to be written stands on the disk. A text that is neither it nor the one
-    /// before may be made from either, so both count as shown, and the evidence decides. Only where the file had been emptied the
-    /// one about to be written doesn't: whoever emptied it writes what they had read before. Returns a text that isn't shown.
+    /// After a restart, decides whether the intended write happened, and returns its text if not.
+    /// A third text may derive from either, so both become versions, unless the file had been emptied.
     pub fn settle_intent(&mut self, local: Option<&str>) -> Option<String> {
         let Intent { change, text } = self.intent.take()?;
         let is_still_before = match local {
@@ -244,7 +248,7 @@ impl Record {
         if is_still_before {
             return Some(text.text());
         }
-        self.show(change, text, By::Us);
+        self.add_version(change, text, By::Us);
         None
     }
 }

@@ -8,7 +8,7 @@ use std::time::Duration;
 use zyflow_spec::Convention;
 
 use crate::base::StateSeal;
-use crate::plan::Take;
+use crate::reconcile::Take;
 
 /// When the cluster's text may be written over a file that git tracks. Files that HEAD doesn't have, and checkouts without git, are
 /// written in any case but `Off`.

@@ -1,8 +1,8 @@
 //! Runs a checkout: one thread of its own, and an event loop in it.
 //!
 //! ```text
-//!   select() ─▶ Event ─▶ the rules (`sync`) ─▶ commands to propose ─▶ publish status
-//!      ▲            hint · applied · answer · wish · timer                   │
+//!   select() ─▶ Event ─▶ the sync machine   ─▶ commands to propose ─▶ publish status
+//!      ▲            hint · applied · response · control · timer              │
 //!      └─────────────────────────────────────────────────────────────────────┘
 //! ```
 //!
@@ -31,11 +31,12 @@ use tokio_util::sync::CancellationToken;
 
 use crate::cluster::Cluster;
 use crate::config::Config;
+use crate::control::ControlRequests;
 pub use crate::error::Error;
-use crate::plan::Take;
+use crate::globs::FileFilter;
+use crate::reconcile::Take;
 use crate::repo::{self, Driver, LiveFiles};
 use crate::status::CheckoutStatus;
-use crate::sync::Wishes;
 use pulse::Pulse;
 use run::Engine;
 
@@ -43,17 +44,17 @@ use run::Engine;
 pub struct Checkout<C> {
     config: Config,
     cluster: Arc<C>,
-    wishes: watch::Receiver<Wishes>,
+    control: watch::Receiver<ControlRequests>,
     status: watch::Sender<CheckoutStatus>,
     pulse: Pulse,
-    only: Option<Arc<LiveFiles>>,
+    only: Option<Arc<dyn FileFilter>>,
     seams: Seams,
 }
 
 /// What others may ask of a running checkout.
 #[derive(Clone, Debug)]
 pub struct Handle {
-    wishes: watch::Sender<Wishes>,
+    control: watch::Sender<ControlRequests>,
     status: watch::Receiver<CheckoutStatus>,
     pulse: Pulse,
 }
@@ -92,7 +93,7 @@ impl Handle {
     /// Whether [`Handle::pause`] holds.
     #[must_use]
     pub fn is_paused(&self) -> bool {
-        self.wishes.borrow().is_paused
+        self.control.borrow().is_paused
     }
 
     /// The status as it changes.
@@ -103,13 +104,13 @@ impl Handle {
 
     /// Reads and writes nothing until [`Handle::resume`].
     pub fn pause(&self) {
-        self.wishes.send_modify(|wishes| wishes.is_paused = true);
+        self.control.send_modify(|control| control.is_paused = true);
     }
 
     /// Goes on after [`Handle::pause`], and looks at everything. [`Handle::looked`] tells when that is done.
     #[expect(clippy::must_use_candidate, reason = "whoever doesn't wait for it needs no number")]
     pub fn resume(&self) -> u64 {
-        self.wishes.send_modify(|wishes| wishes.is_paused = false);
+        self.control.send_modify(|control| control.is_paused = false);
         self.rescan()
     }
 
@@ -117,29 +118,29 @@ impl Handle {
     #[expect(clippy::must_use_candidate, reason = "whoever doesn't wait for it needs no number")]
     pub fn rescan(&self) -> u64 {
         let mut number = 0;
-        self.wishes.send_modify(|wishes| {
-            wishes.rescans = wishes.rescans.wrapping_add(1);
-            number = wishes.rescans;
+        self.control.send_modify(|control| {
+            control.rescans = control.rescans.wrapping_add(1);
+            number = control.rescans;
         });
         number
     }
 
     /// Lets the deletions spread that are held because there are many.
     pub fn confirm_deletions(&self) {
-        self.wishes.send_modify(|wishes| wishes.confirmed_deletions = wishes.confirmed_deletions.wrapping_add(1));
+        self.control.send_modify(|control| control.confirmed_deletions = control.confirmed_deletions.wrapping_add(1));
     }
 
     /// Says what to do with files that differ from the cluster's and were never agreed on.
     pub fn take(&self, take: Take) {
-        self.wishes.send_modify(|wishes| wishes.take = Some(take));
+        self.control.send_modify(|control| control.take = Some(take));
     }
 }
 
 impl<C> Clone for Checkout<C> {
     fn clone(&self) -> Self {
         let (config, cluster) = (self.config.clone(), Arc::clone(&self.cluster));
-        let (wishes, status, seams) = (self.wishes.clone(), self.status.clone(), self.seams.clone());
-        Self { config, cluster, wishes, status, pulse: self.pulse.clone(), only: self.only.clone(), seams }
+        let (control, status, seams) = (self.control.clone(), self.status.clone(), self.seams.clone());
+        Self { config, cluster, control, status, pulse: self.pulse.clone(), only: self.only.clone(), seams }
     }
 }
 
@@ -147,13 +148,13 @@ impl<C: Cluster> Checkout<C> {
     /// A checkout, and the handle to it. Nothing is opened yet.
     #[must_use]
     pub fn new(config: Config, cluster: Arc<C>) -> (Self, Handle) {
-        let (wishes_tx, wishes) = watch::channel(Wishes { take: config.take, ..Wishes::default() });
+        let (control_tx, control) = watch::channel(ControlRequests { take: config.take, ..ControlRequests::default() });
         let status =
             CheckoutStatus { root: config.root.clone(), project: config.project.clone(), ..CheckoutStatus::default() };
         let (status, status_rx) = watch::channel(status);
-        let handle = Handle { wishes: wishes_tx, status: status_rx, pulse: Pulse::default() };
+        let handle = Handle { control: control_tx, status: status_rx, pulse: Pulse::default() };
         (
-            Self { config, cluster, wishes, status, pulse: handle.pulse.clone(), only: None, seams: Seams::default() },
+            Self { config, cluster, control, status, pulse: handle.pulse.clone(), only: None, seams: Seams::default() },
             handle,
         )
     }
@@ -185,8 +186,8 @@ impl<C: Cluster> Checkout<C> {
     }
 
     /// The same checkout as a part of one in the git workflow.
-    pub(crate) fn restricted(self, only: LiveFiles, wishes: watch::Receiver<Wishes>) -> Self {
-        Self { only: Some(Arc::new(only)), wishes, ..self }
+    pub(crate) fn restricted(self, only: LiveFiles, control: watch::Receiver<ControlRequests>) -> Self {
+        Self { only: Some(Arc::new(only)), control, ..self }
     }
 
     async fn follow_workflow(&self, stop: &CancellationToken) -> Result<(), Error> {
@@ -197,8 +198,8 @@ impl<C: Cluster> Checkout<C> {
         let _claim = claim::Claim::new(root)?;
         while !stop.is_cancelled() {
             if uses_git().map_err(|source| Error::Cluster { root: root.clone(), source })? {
-                let Self { config, cluster, wishes, status, .. } = self.clone();
-                stop.run_until_cancelled(Box::pin(Driver::new(config, cluster, wishes, status).run()))
+                let Self { config, cluster, control, status, .. } = self.clone();
+                stop.run_until_cancelled(Box::pin(Driver::new(config, cluster, control, status).run()))
                     .await
                     .transpose()?;
             } else {

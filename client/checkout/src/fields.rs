@@ -25,7 +25,7 @@ use zyflow_spec::{
     parse_known,
 };
 
-use crate::plan::Proposal;
+use crate::reconcile::Proposal;
 use crate::text::KnownText;
 
 /// What a checkout has to know of a change beside its text.
@@ -375,7 +375,8 @@ pub fn read(name: &str, value: Option<&str>) -> Option<TaskField> {
 
 /// A proposal with what its text says of runtime fields. `base` is the text that its edits were read against.
 #[must_use]
-pub fn complete(mut proposal: Proposal, base: Option<&KnownText>, path: &str, runtime: &Runtime) -> Proposal {
+pub fn complete(mut proposal: Proposal, path: &str, runtime: &Runtime) -> Proposal {
+    let base = proposal.base.as_ref();
     let Some(text) = proposal.text.as_deref() else { return proposal };
     // As the plan read it, so that the ids fit.
     let document = match (&proposal.body, base) {

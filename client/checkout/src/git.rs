@@ -15,24 +15,20 @@ pub mod missing;
 pub mod output;
 mod questions;
 mod refs;
+mod repository;
 pub mod source;
 
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use fs_err as fs;
 
-use ask::Asker;
 pub use ask::GitError;
-use missing::Entry;
-use output::{Conversion, ObjectId, Step};
-pub use questions::{LastSeen, Others};
-use refs::Refs;
+use output::ObjectId;
+pub use questions::Git;
 pub use refs::{Branch, Head, Stash, is_unbound, reason_to_pause};
-use source::Source;
+pub use repository::{LastSeen, Others, Repository};
 
-use crate::path::FilePath;
 use crate::platform;
 
 /// What git holds while it writes the work tree.
@@ -96,7 +92,8 @@ pub struct Trace {
 impl Trace {
     /// The trace of an index in memory that was written so many times.
     #[cfg(any(test, feature = "simulation"))]
-    pub(crate) fn in_memory(times: u64) -> Self {
+    #[must_use]
+    pub fn in_memory(times: u64) -> Self {
         Self { inode: times, bytes: 0, changed: (0, 0) }
     }
 
@@ -156,67 +153,5 @@ impl Place {
             Err(_) => dir.clone(),
         };
         Some(Self { dir, common })
-    }
-}
-
-/// The repository that holds a checkout, and what git said about it last.
-#[derive(Debug)]
-pub struct Git {
-    place: Place,
-    asker: Asker,
-    refs: Refs,
-    /// How HEAD moved, as long as the refs are what they were.
-    steps: Option<Vec<Step>>,
-    /// Which of the moves of HEAD changed a file, as long as the refs are what they were.
-    changed_by: BTreeMap<FilePath, Vec<bool>>,
-    /// Blobs by commit and path: what a commit has never changes.
-    trees: BTreeMap<ObjectId, BTreeMap<FilePath, Option<ObjectId>>>,
-    /// Where what HEAD has beyond another commit begins, for these two.
-    forks: Option<((ObjectId, ObjectId), Vec<ObjectId>)>,
-    /// Texts by commit and path, as long as the refs are what they were.
-    texts: BTreeMap<(ObjectId, FilePath), Option<String>>,
-    /// Who put the text of a file into the work tree, until git was at work again.
-    sources: BTreeMap<FilePath, Source>,
-    /// What git changes of a text on its way, until it was at work again.
-    conversions: BTreeMap<FilePath, Conversion>,
-    /// Entries of the index, as long as it is what it was.
-    index: (Option<Trace>, BTreeMap<FilePath, Option<Entry>>),
-}
-
-impl Git {
-    /// Git in the checkout at `root`, whose repository lies at `place`.
-    #[must_use]
-    pub fn new(place: Place, root: &Path) -> Self {
-        Self {
-            place,
-            asker: Asker::new(root),
-            refs: Refs::default(),
-            steps: None,
-            changed_by: BTreeMap::new(),
-            trees: BTreeMap::new(),
-            forks: None,
-            texts: BTreeMap::new(),
-            sources: BTreeMap::new(),
-            conversions: BTreeMap::new(),
-            index: (None, BTreeMap::new()),
-        }
-    }
-
-    /// Asks another program than `git`, and waits for it for so long.
-    #[cfg(test)]
-    pub(crate) fn use_program(&mut self, program: &Path, answer_max: std::time::Duration) {
-        self.asker.use_program(program, answer_max);
-    }
-
-    /// Where the repository lies.
-    #[must_use]
-    pub fn place(&self) -> &Place {
-        &self.place
-    }
-
-    /// The git folder of this work tree.
-    #[must_use]
-    pub fn dir(&self) -> &Path {
-        &self.place.dir
     }
 }

@@ -5,7 +5,7 @@
 
 use globset::{GlobBuilder, GlobMatcher};
 
-use crate::path::{FilePath, TEMPORARY_PREFIX};
+use crate::path::{COPIES, FilePath, TEMPORARY_PREFIX};
 
 /// Folders that are never entered, whatever the globs say: git's own, and dependency trees of 10^5 files.
 const SKIPPED_FOLDERS: [&str; 5] = [".git", ".hg", ".svn", ".jj", "node_modules"];
@@ -17,7 +17,19 @@ pub struct Globs {
     refused: Vec<(String, String)>,
     /// Files that are not Markdown must match these too.
     allowed: Option<Box<Self>>,
-    pub(crate) only: Option<std::sync::Arc<crate::repo::LiveFiles>>,
+    pub(crate) only: Option<std::sync::Arc<dyn FileFilter>>,
+}
+
+/// Restricts live sync to some of a project's files, without making it depend on the git workflow.
+pub trait FileFilter: std::fmt::Debug + Send + Sync {
+    /// Whether a file is synced.
+    fn contains(&self, path: &str) -> bool;
+
+    /// Checks that a file may be written now.
+    ///
+    /// # Errors
+    /// The reason, for the status.
+    fn check_write(&self, path: &str) -> Result<(), String>;
 }
 
 #[derive(Debug)]
@@ -25,7 +37,25 @@ enum Part {
     /// `**`: any number of folders.
     Any,
     /// One component.
-    One(GlobMatcher),
+    One(Name),
+}
+
+/// Most components need no regular expression, which is slow to compile.
+#[derive(Debug)]
+enum Name {
+    Any,
+    Literal(String),
+    Pattern(GlobMatcher),
+}
+
+impl Name {
+    fn is_match(&self, name: &str) -> bool {
+        match self {
+            Self::Any => true,
+            Self::Literal(literal) => literal == name,
+            Self::Pattern(pattern) => pattern.is_match(name),
+        }
+    }
 }
 
 impl Globs {
@@ -82,7 +112,7 @@ impl Globs {
         let folders = &parts[..parts.len() - 1];
         !folders.iter().any(|part| SKIPPED_FOLDERS.contains(part))
             && self.patterns.iter().any(|glob| is_match(glob, &parts))
-            && !path.as_str().starts_with(crate::repo::COPIES)
+            && !path.as_str().starts_with(COPIES)
     }
 
     /// Whether a folder (`/`-separated, empty for the root) may hold synced files, itself or below.
@@ -94,7 +124,7 @@ impl Globs {
         let parts: Vec<&str> = folder.split('/').collect();
         !parts.iter().any(|part| SKIPPED_FOLDERS.contains(part) || part.starts_with(TEMPORARY_PREFIX))
             && self.patterns.iter().any(|glob| is_prefix(glob, &parts))
-            && !folder.ends_with(crate::repo::COPIES)
+            && !folder.ends_with(COPIES)
     }
 }
 
@@ -126,11 +156,15 @@ fn compile(glob: &str, ignores_case: bool) -> Result<Vec<Part>, String> {
         match part {
             "" | "." | ".." => return Err("has an empty component, `.` or `..`".to_owned()),
             "**" => parts.push(Part::Any),
+            "*" => parts.push(Part::One(Name::Any)),
+            part if !ignores_case && !part.contains(['*', '?', '[', ']', '{', '}', '\\']) => {
+                parts.push(Part::One(Name::Literal(part.to_owned())));
+            }
             part => {
                 let mut builder = GlobBuilder::new(part);
                 let builder = builder.literal_separator(true).backslash_escape(true).case_insensitive(ignores_case);
                 let glob = builder.build();
-                parts.push(Part::One(glob.map_err(|error| error.to_string())?.compile_matcher()));
+                parts.push(Part::One(Name::Pattern(glob.map_err(|error| error.to_string())?.compile_matcher())));
             }
         }
     }

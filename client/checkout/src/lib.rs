@@ -3,12 +3,13 @@
 //! [`repo`] is the `git` workflow. The other modules are the `live` workflow:
 //!
 //! ```text
-//!   save ──▶ watch ──▶ scan ──▶ plan ──▶ propose ──▶ (cluster) ──▶ plan ──▶ write ──▶ store the new base
-//!                       ▲                                                     │
-//!                       └─────────── a save that raced with the write ◀───────┘
+//!   save ──▶ watch ──▶ read ──▶ reconcile ──▶ propose ──▶ (cluster) ──▶ reconcile ──▶ write ──▶ store the version
+//!                       ▲                                                               │
+//!                       └──────────────── a save that raced with the write ◀────────────┘
 //! ```
 //!
-//! Start with [`plan`], a pure function that chooses the merge base of a save and merges it. [`fields`] derives task
+//! Start with [`reconcile`], which chooses the merge base of a save and merges it, and `sync`, which decides when.
+//! [`fields`] derives task
 //! fields from the edit, and [`base`] stores earlier versions across restarts. [`watch`], [`scan`], [`mod@write`] and
 //! [`git`] do the IO, and [`engine`] runs them on one thread per checkout. [`Cluster`] is the interface to the
 //! cluster, and [`Handle`] controls a running checkout.
@@ -35,27 +36,32 @@ pub mod base;
 pub mod beneath;
 mod cluster;
 mod config;
+mod control;
 pub mod engine;
 mod error;
 pub mod fields;
 pub mod git;
 pub mod globs;
 mod path;
+#[doc(hidden)]
 pub mod plan;
 mod platform;
+pub mod reconcile;
 pub mod repo;
 pub mod scan;
 mod status;
-mod sync;
+#[doc(hidden)]
+pub mod sync;
 mod terms;
 #[cfg(any(test, feature = "simulation"))]
-#[cfg_attr(not(test), expect(dead_code, reason = "a simulation needs less of it than the tests here"))]
+#[doc(hidden)]
 #[expect(
+    clippy::must_use_candidate,
     clippy::unwrap_used,
     clippy::wildcard_enum_match_arm,
     reason = "a test says what it means in the shortest way"
 )]
-mod testing;
+pub mod testing;
 mod text;
 pub mod watch;
 pub mod write;
@@ -63,11 +69,10 @@ pub mod write;
 pub use base::{SealError, StateSeal};
 pub use cluster::{Cluster, ClusterDocument, ClusterError, Touched, Undone};
 pub use config::{Config, Timing, WritePolicy};
+pub use control::ControlRequests;
 pub use engine::{Checkout, Error, Handle};
-pub use path::{FilePath, PATH_BYTES_MAX, PathError};
-pub use plan::Take;
+pub use path::{FilePath, PATH_BYTES_MAX, PathError, TEMPORARY_PREFIX};
+pub use reconcile::Take;
 pub use status::{CheckoutStatus, FileState, FileStatus, Offline};
-#[cfg(feature = "simulation")]
-pub use sync::model::team;
 pub use terms::{PROJECT_DELETED, Terms};
 pub use text::{KnownText, block_op, new_block, new_conflict, spec_block, strategies};

@@ -39,6 +39,9 @@ pub enum PathError {
 /// Prefix of every file that we make beside a synced one.
 pub const TEMPORARY_PREFIX: &str = ".zyflow-";
 
+/// The folder of the git workflow's read-only copies, relative to the checkout.
+pub const COPIES: &str = ".zyflow/live";
+
 impl FilePath {
     /// The path that `text` is.
     ///

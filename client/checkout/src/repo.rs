@@ -22,14 +22,13 @@ mod worktree;
 
 pub(crate) use driver::Driver;
 pub use ignores::Ignores;
-pub(crate) use ignores::LiveFiles;
+pub use ignores::LiveFiles;
 pub use marker::Marker;
 pub use plumbing::Plumbing;
 pub use session::{Link, Session};
 pub use worktree::Worktree;
 
-/// The folder of the read-only copies, relative to the checkout.
-pub const COPIES: &str = ".zyflow/live";
+pub use crate::path::COPIES;
 
 /// Why a repository can't be synced or edited.
 #[derive(Debug, thiserror::Error)]

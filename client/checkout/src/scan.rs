@@ -49,7 +49,8 @@ impl Stamp {
 
     /// The stamp of a file in memory, changed last so long after 1970.
     #[cfg(any(test, feature = "simulation"))]
-    pub(crate) fn in_memory(inode: u64, bytes: u64, changed: Duration) -> Self {
+    #[must_use]
+    pub fn in_memory(inode: u64, bytes: u64, changed: Duration) -> Self {
         let changed = (i64::try_from(changed.as_secs()).unwrap_or(i64::MAX), i64::from(changed.subsec_nanos()));
         Self { device: 0, inode, bytes, modified: changed, changed }
     }
@@ -200,7 +201,7 @@ fn read_stable(mut file: File) -> io::Result<Content> {
 
 /// What a file holds that has these bytes.
 #[must_use]
-pub(crate) fn decoded(bytes: Vec<u8>, stamp: Stamp, is_linked: bool) -> Found {
+pub fn decoded(bytes: Vec<u8>, stamp: Stamp, is_linked: bool) -> Found {
     match decode(&bytes) {
         Ok((text, _)) if has_conflict_markers(&text) => Found::Parked(Parked::ConflictMarkers),
         Ok((text, encoding)) => {

@@ -6,7 +6,7 @@ use std::time::SystemTime;
 
 use zyflow_machine::id::Revision;
 
-use crate::plan::By;
+use crate::reconcile::By;
 
 pub(crate) const WRITING_IS_OFF: &str = "the write policy is `off`";
 pub(crate) const NOT_COMMITTED: &str = "updates are paused until you commit this file (the write policy is `clean`)";

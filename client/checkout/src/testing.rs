@@ -14,7 +14,7 @@ use zyflow_machine::id::{ClusterTime, EventId, RecordId, RequestId, Revision};
 use zyflow_machine::machine::Machine;
 use zyflow_machine::map_view::MapView;
 use zyflow_machine::outcome::{Outcome, Reject};
-use zyflow_machine::record::{Conflict, Project, Record, Restore, RowKind, TaskFields};
+use zyflow_machine::record::{Conflict, ConflictClass, Project, Record, Restore, RowKind, TaskFields};
 use zyflow_machine::view::View;
 use zyflow_spec::{Block, BlockKind, Content, Known};
 
@@ -22,7 +22,7 @@ use crate::base::{SealError, StateSeal};
 use crate::cluster::{Cluster, ClusterDocument, ClusterError, Touched, Undone};
 
 /// Seals by flipping bits, so that a text in clear on the disk is noticed.
-pub(crate) struct TestSeal;
+pub struct TestSeal;
 
 impl StateSeal for TestSeal {
     fn seal(&self, context: &[u8], plaintext: &[u8]) -> Result<Vec<u8>, SealError> {
@@ -41,7 +41,7 @@ impl StateSeal for TestSeal {
 
 /// The one history.
 #[derive(Default)]
-pub(crate) struct Ledger {
+pub struct Ledger {
     machine: Machine,
     view: MapView,
     touched: Vec<(Revision, RecordId)>,
@@ -49,11 +49,11 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    pub(crate) fn revision(&self) -> Revision {
+    pub fn revision(&self) -> Revision {
         self.machine.revision()
     }
 
-    pub(crate) fn apply(&mut self, request: Option<RequestId>, body: Body, author: &str) -> Outcome {
+    pub fn apply(&mut self, request: Option<RequestId>, body: Body, author: &str) -> Outcome {
         let revision = Revision(self.machine.revision().0 + 1);
         let is_session = body == Body::OpenSession;
         let author = Author { name: author.to_owned(), clock_ms: 0 };
@@ -88,7 +88,7 @@ impl Ledger {
     }
 
     /// Begins anew at `at` with what there was in a backup.
-    pub(crate) fn restore(&mut self, backup: Self, at: Revision) {
+    pub fn restore(&mut self, backup: Self, at: Revision) {
         let (cut, last) = (backup.revision(), self.revision());
         let version = EventId::new(at, 0).unwrap();
         let event = Event { id: version, record: RecordId(version), fact: Fact::Restored(Restore { cut, last }) };
@@ -98,11 +98,19 @@ impl Ledger {
     }
 
     /// How many commands had an effect, sessions apart.
-    pub(crate) fn accepted(&self) -> usize {
+    pub fn accepted(&self) -> usize {
         self.accepted
     }
 
-    pub(crate) fn conflicts(&self) -> Vec<Conflict> {
+    /// The conflicts and overwritten edits that users are shown.
+    pub fn conflicts(&self) -> Vec<Conflict> {
+        self.all_conflicts()
+            .into_iter()
+            .filter(|conflict| !conflict.is_overwrite() || conflict.class != ConflictClass::Version)
+            .collect()
+    }
+
+    pub fn all_conflicts(&self) -> Vec<Conflict> {
         let conflicts = self.view.records().filter_map(|(_, record)| match record {
             Record::Conflict(conflict) => Some(conflict.clone()),
             Record::Project(_)
@@ -118,17 +126,26 @@ impl Ledger {
         conflicts.collect()
     }
 
+    /// The conflicts without the records of overwritten edits.
+    pub fn open_conflicts(&self) -> Vec<Conflict> {
+        self.conflicts().into_iter().filter(|conflict| !conflict.is_overwrite()).collect()
+    }
+
     /// Every record of a kind and parent, deleted ones included.
     fn all(&self, kind: RowKind, parent: RecordId) -> BTreeSet<RecordId> {
         self.view.all(kind, parent).collect()
     }
 
-    pub(crate) fn document(&self, change: RecordId, at: Revision) -> Option<ClusterDocument> {
+    pub fn document(&self, change: RecordId, at: Revision) -> Option<ClusterDocument> {
         let stored = self.view.get_at(change, at).unwrap()?;
         let deleted = stored.record.is_none();
         let mut blocks = Vec::new();
-        for id in self.all(RowKind::Block, change) {
-            let Some(stored) = self.view.get_at(id, at).unwrap() else { continue };
+        let mut ids = self.all(RowKind::Block, change);
+        ids.extend(zyflow_machine::record::Transfer::all(&self.view, change).unwrap());
+        for id in ids {
+            let Some(stored) = self.view.get_at(id, at).unwrap().filter(|stored| stored.parent == change) else {
+                continue;
+            };
             let Some(Record::Block(block)) = &stored.record else { continue };
             let kind = BlockKind::try_from(block.kind).unwrap();
             let content =
@@ -139,7 +156,7 @@ impl Ledger {
         Some(ClusterDocument { revision: at, deleted, blocks: blocks.into_iter().map(|(_, known)| known).collect() })
     }
 
-    pub(crate) fn paths(&self, project: RecordId, at: Revision) -> Vec<(String, RecordId, bool)> {
+    pub fn paths(&self, project: RecordId, at: Revision) -> Vec<(String, RecordId, bool)> {
         let changes = self.all(RowKind::Change, project).into_iter().filter_map(|id| {
             let stored = self.view.get_at(id, at).unwrap()?;
             Some((String::from_utf8(stored.order.clone()).unwrap(), id, stored.record.is_none()))
@@ -150,7 +167,7 @@ impl Ledger {
 
 /// What goes wrong with the next proposals, first one first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Fault {
+pub enum Fault {
     /// It never arrives.
     LostRequest,
     /// It happens, and the answer is lost.
@@ -179,14 +196,14 @@ struct Behaviour {
 }
 
 /// A node that sees the history.
-pub(crate) struct Node {
+pub struct Node {
     ledger: Arc<Mutex<Ledger>>,
     behaviour: Mutex<Behaviour>,
     applied: watch::Sender<Revision>,
 }
 
 /// Nodes over one history.
-pub(crate) fn cluster(nodes: usize) -> Vec<Arc<Node>> {
+pub fn cluster(nodes: usize) -> Vec<Arc<Node>> {
     let ledger = Arc::new(Mutex::new(Ledger::default()));
     let node = |_| {
         Arc::new(Node {
@@ -199,18 +216,18 @@ pub(crate) fn cluster(nodes: usize) -> Vec<Arc<Node>> {
 }
 
 /// Lets every node that doesn't lag see all of the history.
-pub(crate) fn deliver(nodes: &[Arc<Node>]) {
+pub fn deliver(nodes: &[Arc<Node>]) {
     for node in nodes {
         node.catch_up();
     }
 }
 
 impl Node {
-    pub(crate) fn ledger(&self) -> MutexGuard<'_, Ledger> {
+    pub fn ledger(&self) -> MutexGuard<'_, Ledger> {
         self.ledger.lock().unwrap()
     }
 
-    pub(crate) fn catch_up(&self) {
+    pub fn catch_up(&self) {
         if !self.behaviour.lock().unwrap().is_lagging {
             let revision = self.ledger().revision();
             self.applied.send_if_modified(|applied| {
@@ -221,67 +238,67 @@ impl Node {
         }
     }
 
-    pub(crate) fn lag(&self, is_lagging: bool) {
+    pub fn lag(&self, is_lagging: bool) {
         self.behaviour.lock().unwrap().is_lagging = is_lagging;
         self.catch_up();
     }
 
     /// Lists of changes stay as they are now, like one that a checkout has read and not yet read again.
-    pub(crate) fn freeze_lists(&self) {
+    pub fn freeze_lists(&self) {
         self.behaviour.lock().unwrap().lists_at = Some(*self.applied.borrow());
     }
 
-    pub(crate) fn set_unavailable(&self, is_unavailable: bool) {
+    pub fn set_unavailable(&self, is_unavailable: bool) {
         self.behaviour.lock().unwrap().is_unavailable = is_unavailable;
     }
 
-    pub(crate) fn fail_next(&self, fault: Fault) {
+    pub fn fail_next(&self, fault: Fault) {
         self.behaviour.lock().unwrap().faults.push(fault);
     }
 
     /// Every answer gets lost, or none any more.
-    pub(crate) fn lose_answers(&self, is_lost: bool) {
+    pub fn lose_answers(&self, is_lost: bool) {
         self.behaviour.lock().unwrap().loses_answers = is_lost;
     }
 
     /// Questions about past texts get no answer, as those of an agent that has just lost its connection; or they get one again.
-    pub(crate) fn lose_past(&self, is_lost: bool) {
+    pub fn lose_past(&self, is_lost: bool) {
         self.behaviour.lock().unwrap().past_error =
             if is_lost { Some(|| ClusterError::Unavailable("no connection".to_owned())) } else { None };
     }
 
     /// Past texts can't be read, as on a node that is out of file handles, until [`Self::lose_past`] says otherwise.
-    pub(crate) fn fail_to_read_past(&self) {
+    pub fn fail_to_read_past(&self) {
         self.behaviour.lock().unwrap().past_error = Some(|| ClusterError::Read("too many open files".into()));
     }
 
     /// How often a past text was asked for.
-    pub(crate) fn past_reads(&self) -> usize {
+    pub fn past_reads(&self) -> usize {
         self.behaviour.lock().unwrap().past_reads
     }
 
     /// Something that happens right before the next file's proposal is applied.
-    pub(crate) fn before_next(&self, interfere: impl FnOnce(&mut Ledger) + Send + 'static) {
+    pub fn before_next(&self, interfere: impl FnOnce(&mut Ledger) + Send + 'static) {
         self.behaviour.lock().unwrap().before_next = Some(Box::new(interfere));
     }
 
     /// How many commands were asked for, sessions apart.
-    pub(crate) fn proposals(&self) -> usize {
+    pub fn proposals(&self) -> usize {
         self.behaviour.lock().unwrap().proposals
     }
 
     /// How many sessions were opened.
-    pub(crate) fn sessions(&self) -> usize {
+    pub fn sessions(&self) -> usize {
         self.behaviour.lock().unwrap().sessions
     }
 
     /// How often it was asked while it was unavailable.
-    pub(crate) fn refused(&self) -> usize {
+    pub fn refused(&self) -> usize {
         self.behaviour.lock().unwrap().refused
     }
 
     /// A command by somebody else.
-    pub(crate) fn act(&self, body: Body) -> Outcome {
+    pub fn act(&self, body: Body) -> Outcome {
         let outcome = self.ledger().apply(None, body, "somebody");
         self.catch_up();
         outcome

@@ -32,6 +32,14 @@ impl KnownText {
         out
     }
 
+    /// Whether this is its canonical text.
+    #[must_use]
+    pub fn is(&self, text: &str) -> bool {
+        let mut parts =
+            self.blocks.iter().map(|known| &known.block.content).flat_map(|line| [&line.lead, &line.mark, &line.text]);
+        parts.try_fold(text, |rest, part| rest.strip_prefix(part.as_str())) == Some("")
+    }
+
     /// Length of the canonical text in bytes.
     #[must_use]
     pub fn bytes(&self) -> usize {

@@ -260,7 +260,8 @@ impl Keep {
     }
 
     /// The name of a kept file whose content, of this digest, is accounted for.
-    pub(crate) fn accounted_name(path: &FilePath, nth: u32, digest: &[u8; 32]) -> String {
+    #[must_use]
+    pub fn accounted_name(path: &FilePath, nth: u32, digest: &[u8; 32]) -> String {
         format!("{}-{nth}-{}", path.hash(), short(digest))
     }
 

@@ -20,6 +20,7 @@ use tonic::{Response, Status};
 use zyflow_api::v1;
 use zyflow_api::v1::admin_client::AdminClient;
 use zyflow_checkout::beneath::Root;
+use zyflow_ops::resolve::Scope;
 use zyflow_sdk::{Client, ClientError, Code, Failure};
 use zyflow_stdx::time::rfc3339;
 use zyflow_supervisor::ask_disk;
@@ -28,6 +29,7 @@ use self::consent::Consent;
 use super::context::Context;
 use super::report::{Output, Report};
 use super::{agent, checkout_preview};
+use crate::overwritten;
 
 /// How often the progress of a first sync is asked for.
 const FOLLOW_INTERVAL: Duration = Duration::from_millis(250);
@@ -478,6 +480,7 @@ async fn status(context: &Context, client: &Client, path: Option<PathBuf>) -> Re
     {
         return Err(unknown(path));
     }
+    let overwrites = if failure.is_none() { overwritten::recent(context, &Scope::default()).await } else { Vec::new() };
     let mut items = Vec::new();
     for (node, answer) in &answers {
         for item in &answer.checkouts {
@@ -486,7 +489,26 @@ async fn status(context: &Context, client: &Client, path: Option<PathBuf>) -> Re
                 for remark in health::obstacle(found).iter().chain(&found.notes) {
                     context.remark(&format!("{}: {remark}", found.path));
                 }
-                items.extend(item.files.iter().map(|file| checkout_file(node, found, file)));
+                for file in &item.files {
+                    let of_file = overwrites
+                        .iter()
+                        .filter(|edit| edit.project_name == found.project && edit.change_path == file.path);
+                    let (mut row, ids) = (
+                        checkout_file(node, found, file),
+                        of_file.map(|edit| edit.row.id.to_string()).collect::<Vec<_>>(),
+                    );
+                    if !ids.is_empty() {
+                        if context.is_for_people() {
+                            let reason = row["reason"]
+                                .as_str()
+                                .filter(|reason| !reason.is_empty())
+                                .map(|reason| format!("{reason}; "));
+                            row["reason"] = (reason.unwrap_or_default() + &overwritten::hint(ids.len())).into();
+                        }
+                        row["overwritten"] = ids.into();
+                    }
+                    items.push(row);
+                }
             }
         }
     }

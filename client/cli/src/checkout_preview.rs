@@ -6,7 +6,7 @@ use std::path::Path;
 use serde_json::{Value, json};
 use zyflow_checkout::beneath::Root;
 use zyflow_checkout::globs::Globs;
-use zyflow_checkout::plan::{Input, Origin, Side, Step, plan};
+use zyflow_checkout::reconcile::{Input, Origin, Side, Step, reconcile};
 use zyflow_checkout::scan::{Found, look, walk};
 use zyflow_checkout::{KnownText, Take};
 use zyflow_machine::command::Body;
@@ -100,7 +100,6 @@ fn outcome(path: &str, local: &str, cluster: &Side, take: Option<Take>) -> Strin
         path,
         project: RecordId::ROOT,
         agreed: None,
-        known: &[],
         local: Some(local),
         origin: Origin::Saved,
         cluster,
@@ -109,7 +108,7 @@ fn outcome(path: &str, local: &str, cluster: &Side, take: Option<Take>) -> Strin
         strategies: &strategies,
     };
     let lines = |text: &KnownText| text.blocks.len();
-    match (plan(&input), take) {
+    match (reconcile(&input), take) {
         (Step::Learn { .. } | Step::Settled, _) => "the same in the cluster".to_owned(),
         (Step::NeedsTake, _) => "waits: another text in the cluster, and no --take".to_owned(),
         (Step::Write { text, .. }, _) => format!("written over with the cluster's text of {} lines", lines(&text)),

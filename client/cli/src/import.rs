@@ -11,7 +11,7 @@ use zyflow_admin::import::known::{self, Line};
 use zyflow_admin::import::place::Places;
 use zyflow_admin::import::{File, Program, Source, dependencies, fit, read};
 use zyflow_checkout::fields::{Runtime, written};
-use zyflow_checkout::plan::Side;
+use zyflow_checkout::reconcile::Side;
 use zyflow_machine::command::{BlockOp, BlockRef, Body, EditMode};
 use zyflow_machine::id::{RecordId, Revision};
 use zyflow_machine::record::{Project, Status};

@@ -32,6 +32,7 @@ mod key;
 mod log;
 mod mcp;
 mod merge_driver;
+mod overwritten;
 mod own_files;
 mod present;
 mod quorum;
@@ -59,7 +60,7 @@ use std::process::ExitCode;
 
 use args::{Command, TaskCommand};
 use zyflow_commands::project::ProjectCommand;
-use zyflow_commands::{auth, change, conflict, options, point, project, retention, rollback, task};
+use zyflow_commands::{auth, change, options, point, project, retention, rollback, task};
 use zyflow_sdk::Code;
 
 /// Parses the process's arguments, does what they say, prints, and gives the exit code.
@@ -174,7 +175,7 @@ async fn command(context: &Context, command: Command) -> Result<Report, Failure>
         Command::Task(TaskCommand::Export(args)) => task_export::export(context, args).await,
         Command::Import(args) => import::run(context, args).await,
         Command::Spec(command) => spec::run(context, command).await,
-        Command::Conflict(command) => present::run(context, conflict::run, command).await,
+        Command::Conflict(command) => overwritten::run_conflict(context, command).await,
         Command::Point(command) => present::run(context, point::run, command).await,
         Command::Retention(command) => present::run(context, retention::run, command).await,
         Command::Diff(args) => diff::run(context, args).await,

@@ -75,6 +75,7 @@ fn columns(data: &Data) -> &'static [&'static str] {
         Data::Changes(_) => &["id", "project", "path"],
         Data::Projects(_) => &["id", "name", "files"],
         Data::Conflicts(_) => &["id", "severity", "class", "field", "change", "spec", "runtime", "state"],
+        Data::Overwrites(_) => &["id", "change", "field", "line", "author", "overwritten_by"],
         Data::Resolved(_) => &["id", "change", "field", "value", "point"],
         Data::Points(_) => &["name", "at", "time", "author", "automatic", "note"],
         Data::Credentials(_) => &["id", "kind", "holder", "issuer", "state", "expires", "note"],

@@ -2,6 +2,7 @@
 
 use clap::{Args, Subcommand};
 use zyflow_ops::coordinator::resolution::Take;
+use zyflow_ops::overwrite;
 use zyflow_ops::resolve::Scope;
 use zyflow_ops::{Caller, Code, Failure, Id, Result, conflict};
 
@@ -19,13 +20,22 @@ pub enum ConflictCommand {
     },
     /// Resolve conflicts: choose the value that applies, in every checkout.
     Resolve(ResolveArgs),
+    /// List the edits that a save has overwritten in the last week, perhaps from an outdated copy.
+    Overwritten(Scope),
+    /// Put overwritten edits back, in every checkout.
+    Restore {
+        /// Ids of the edits, as `zyflow conflict overwritten` shows them. It stops at the first that fails.
+        #[arg(required = true)]
+        ids: Vec<String>,
+    },
 }
 
 /// The arguments of `zyflow conflict list`.
 #[derive(Debug, Args)]
 pub struct ListArgs {
     #[command(flatten)]
-    scope: Scope,
+    /// Where to look.
+    pub scope: Scope,
     /// Also list resolved conflicts.
     #[arg(long)]
     all: bool,
@@ -54,6 +64,16 @@ pub async fn run(caller: &Caller, command: ConflictCommand) -> Result<Reply> {
         }
         ConflictCommand::Show { id } => {
             Reply::read(conflict::get(caller, conflict_id(&id)?).await?.map(Box::new), Data::Conflict)
+        }
+        ConflictCommand::Overwritten(scope) => Reply::read(overwrite::list(caller, &scope).await?, Data::Overwrites),
+        ConflictCommand::Restore { ids } => {
+            let (mut items, mut revision) = (Vec::new(), None);
+            for id in ids.iter().map(|id| conflict_id(id)).collect::<Result<Vec<_>>>()? {
+                let commit = overwrite::restore(caller, id).await?;
+                revision = Some(commit.revision);
+                items.push(commit.value);
+            }
+            Reply::new(Data::Resolved(items), revision)
         }
         ConflictCommand::Resolve(args) => {
             let ids = args.ids.iter().map(|id| conflict_id(id)).collect::<Result<Vec<_>>>()?;

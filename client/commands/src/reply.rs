@@ -8,6 +8,7 @@ use zyflow_ops::comment::Comment;
 use zyflow_ops::conflict::{Conflict, Resolved};
 use zyflow_ops::event::Event;
 use zyflow_ops::history::TaskVersion;
+use zyflow_ops::overwrite::Overwrite;
 use zyflow_ops::permission::credential::Credential;
 use zyflow_ops::permission::{OwnPermissions, Principal};
 use zyflow_ops::point::Point;
@@ -61,6 +62,7 @@ pub enum Data {
     Conflict(Box<Conflict>),
     Conflicts(Vec<Conflict>),
     Resolved(Vec<Resolved>),
+    Overwrites(Vec<Overwrite>),
     Points(Vec<Point>),
     Preview(Preview),
     Events(Vec<Event>),

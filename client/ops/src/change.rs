@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 use zyflow_checkout::fields::{Runtime, complete};
 use zyflow_checkout::globs::Globs;
-use zyflow_checkout::plan::{Input, Origin, Side, Step, base_of, plan};
+use zyflow_checkout::reconcile::{Input, Origin, Side, Step, reconcile};
 use zyflow_checkout::{FilePath, KnownText, Take};
 use zyflow_machine::command::{Body, EditMode};
 use zyflow_machine::id::{RecordId, Revision};
@@ -180,7 +180,6 @@ pub fn command(
         path,
         project,
         agreed: None,
-        known: &[],
         local: Some(text),
         origin: Origin::Saved,
         cluster,
@@ -188,10 +187,9 @@ pub fn command(
         is_deletion_confirmed: false,
         strategies: &Strategies::all(Strategy::SpecWins),
     };
-    let Step::Propose(proposal) = plan(&input) else { return None };
-    let base = base_of(&input, &proposal);
+    let Step::Propose(proposal) = reconcile(&input) else { return None };
     let runtime = Runtime { policy: policy.clone(), ..runtime };
-    Some(complete(*proposal, base, path, &runtime).body)
+    Some(complete(*proposal, path, &runtime).body)
 }
 
 /// The runtime fields of a document's tasks.

@@ -2,8 +2,8 @@
 
 use serde::Serialize;
 use utoipa::ToSchema;
-use zyflow_machine::command::Body;
-use zyflow_machine::record::{ConflictClass, Severity};
+use zyflow_machine::command::{BlockOp, Body};
+use zyflow_machine::record::{self, ConflictClass, Severity};
 use zyflow_sdk::read::{self, Answer, Row};
 
 use crate::coordinator::resolution::{self, ResolutionError, Take};
@@ -115,33 +115,64 @@ pub async fn get(caller: &Caller, id: Id) -> Result<Answer<Conflict>> {
 
 /// What [`resolve`] would do.
 pub async fn preview(caller: &Caller, id: Id, take: &Take) -> Result<Resolved> {
-    Ok(plan(caller, id, take).await?.1)
+    Ok(Plan::new(caller, id, take).await?.resolved)
 }
 
 /// Sets the chosen value and closes the conflict. The cluster creates a rollback point in the same command.
 pub async fn resolve(caller: &Caller, id: Id, take: &Take) -> Result<Commit<Resolved>> {
-    let (body, resolved) = plan(caller, id, take).await?;
-    let commit = caller.commit(body, &format!("conflict {id}")).await?;
-    let point = crate::point::created_by(caller, &commit).await?;
-    Ok(commit.with(Resolved { point, ..resolved }))
+    Plan::new(caller, id, take).await?.commit(caller).await
 }
 
-async fn plan(caller: &Caller, id: Id, take: &Take) -> Result<(Body, Resolved)> {
-    let found = caller.client.conflict(caller.now(), id.0).await?.value;
-    let (conflict, change) = (found.row.record, found.change_path);
-    if change.is_empty() {
-        let message = format!("conflict {id} belongs to a deleted change: there is nothing left to resolve");
-        return Err(Failure::new(Code::NotFound, message));
+/// A resolution that has not been committed yet.
+pub(crate) struct Plan {
+    pub(crate) conflict: record::Conflict,
+    pub(crate) file: Text,
+    pub(crate) ops: Vec<BlockOp>,
+    resolved: Resolved,
+}
+
+impl Plan {
+    pub(crate) async fn new(caller: &Caller, id: Id, take: &Take) -> Result<Self> {
+        let found = caller.client.conflict(caller.now(), id.0).await?.value;
+        let (conflict, change) = (found.row.record, found.change_path);
+        if change.is_empty() {
+            let message = format!("conflict {id} belongs to a deleted change: there is nothing left to resolve");
+            return Err(Failure::new(Code::NotFound, message));
+        }
+        let mut file = Text::read(&caller.client, caller.now(), Some(&found.project_name), &change).await?;
+        if let Some(task) = conflict.block.filter(|id| file.text.blocks.iter().all(|part| part.row.id != *id)) {
+            // It may have moved to another file.
+            match Text::around(&caller.client, caller.now(), task).await {
+                Ok(other) => file = other,
+                Err(failure) if failure.code == Code::NotFound => {}
+                Err(failure) => return Err(failure),
+            }
+        }
+        let resolution = resolution::resolve(&file.text, id.0, &conflict, take).map_err(|error| {
+            let code = if matches!(error, ResolutionError::Settled(_)) { Code::Stale } else { Code::Invalid };
+            Failure::new(code, format!("conflict {id}: {error}"))
+        })?;
+        let resolved = Resolved { id, change, field: conflict.field.clone(), value: resolution.value, point: None };
+        Ok(Self { conflict, file, ops: resolution.ops, resolved })
     }
-    let file = Text::read(&caller.client, caller.now(), Some(&found.project_name), &change).await?;
-    let resolution = resolution::resolve(&file.text, id.0, &conflict, take).map_err(|error| {
-        let code = if matches!(error, ResolutionError::Settled(_)) { Code::Stale } else { Code::Invalid };
-        Failure::new(code, format!("conflict {id}: {error}"))
-    })?;
-    Ok((
-        file.edit(resolution.ops),
-        Resolved { id, change, field: conflict.field, value: resolution.value, point: None },
-    ))
+
+    pub(crate) async fn commit(self, caller: &Caller) -> Result<Commit<Resolved>> {
+        let Self { conflict, mut file, mut ops, resolved } = self;
+        let what = format!("conflict {}", resolved.id);
+        if let Some(path) = resolved.value.clone().filter(|path| conflict.is_about_path() && *path != resolved.change) {
+            caller
+                .commit(Body::MoveChange { change: conflict.change, path, from: resolved.change.clone() }, &what)
+                .await?;
+        }
+        if file.change.id.0 != conflict.change {
+            // The last operation closes the conflict, which has stayed in the task's former file.
+            caller.commit(file.edit(ops.drain(..ops.len() - 1).collect()), &what).await?;
+            file.change.id = Id(conflict.change);
+        }
+        let commit = caller.commit(file.edit(ops), &what).await?;
+        let point = crate::point::created_by(caller, &commit).await?;
+        Ok(commit.with(Resolved { point, ..resolved }))
+    }
 }
 
 fn class(class: ConflictClass) -> &'static str {

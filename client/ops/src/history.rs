@@ -87,6 +87,10 @@ pub struct TaskVersion {
     pub changes: Vec<FieldChange>,
     /// The same on one line.
     pub changed: String,
+    /// The conflicts that record what this version has overwritten, while they can be restored.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    #[schema(required = false)]
+    pub overwritten: Vec<Id>,
     /// The previous version.
     #[serde(skip)]
     pub before: Option<Block>,
@@ -96,13 +100,20 @@ pub struct TaskVersion {
 pub async fn of_task(caller: &Caller, task: &TaskRef, limit: u32) -> Result<Answer<Vec<TaskVersion>>> {
     // The oldest version is compared with the one before it.
     let needed = if limit == 0 { 0 } else { limit.saturating_add(1) };
-    let found = caller.client.newest_history(caller.read, task.resolve(caller).await?, needed).await?;
+    let task = task.resolve(caller).await?;
+    let found = caller.client.newest_history(caller.read, task, needed).await?;
+    let overwrites = match found.value.iter().rev().find_map(|version| version.block.as_ref()) {
+        Some(block) => caller.client.overwritten(caller.read, None, Some(block.change)).await?.value,
+        None => Vec::new(),
+    };
     let mut previous = None;
     let mut history = found.map_each(|version| {
         let before = std::mem::replace(&mut previous, version.block.clone());
         let changes = block_changes(before.as_ref(), version.block.as_ref());
         let lines: Vec<_> = changes.iter().map(FieldChange::line).collect();
-        TaskVersion { version: version.into(), changes, changed: lines.join("; "), before }
+        let of_task = overwrites.iter().filter(|found| found.row.record.block == Some(task)).map(|found| found.row.id);
+        let overwritten = of_task.filter(|id| id.0.revision() == version.version.revision()).map(Id).collect();
+        TaskVersion { version: version.into(), overwritten, changes, changed: lines.join("; "), before }
     });
     if limit > 0 && u32::try_from(history.value.len()) == Ok(needed) {
         history.value.remove(0);

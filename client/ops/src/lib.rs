@@ -32,6 +32,7 @@ pub mod event;
 pub mod git;
 pub mod history;
 mod outcome;
+pub mod overwrite;
 pub mod permission;
 pub mod point;
 pub mod project;

@@ -181,7 +181,7 @@ impl Text {
         }
     }
 
-    async fn around(client: &Client, read: Read, task: RecordId) -> Result<Self> {
+    pub(crate) async fn around(client: &Client, read: Read, task: RecordId) -> Result<Self> {
         if let Some(text) = Self::find(client, read, Which::Task(task.to_u64()), None).await? {
             return Ok(text);
         }

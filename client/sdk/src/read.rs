@@ -356,8 +356,12 @@ impl Client {
         change: Option<RecordId>,
         resolved: bool,
     ) -> Result<Answer<Vec<PlacedConflict>>, ClientError> {
-        let query =
-            ask::Conflicts { project: project.map(RecordId::to_u64), change: change.map(RecordId::to_u64), resolved };
+        let query = ask::Conflicts {
+            project: project.map(RecordId::to_u64),
+            change: change.map(RecordId::to_u64),
+            resolved,
+            overwritten: false,
+        };
         self.read(read, Query::Conflicts(query), |answer| {
             if let Got::Conflicts(list) = answer {
                 Some(list.conflicts.into_iter().map(conflict).collect())
@@ -365,6 +369,28 @@ impl Client {
                 None
             }
         })
+        .await
+    }
+
+    /// The conflicts of the newest 100 overwritten edits that are still missing. A node of an earlier release has none.
+    ///
+    /// # Errors
+    /// See [`ClientError`].
+    pub async fn overwritten(
+        &self,
+        read: Read,
+        project: Option<RecordId>,
+        change: Option<RecordId>,
+    ) -> Result<Answer<Vec<PlacedConflict>>, ClientError> {
+        let [project, change] = [project, change].map(|id| id.map(RecordId::to_u64));
+        self.read(
+            read,
+            Query::Conflicts(ask::Conflicts { project, change, resolved: false, overwritten: true }),
+            |answer| {
+                let Got::Conflicts(list) = answer else { return None };
+                Some(list.conflicts.into_iter().filter(|_| list.overwritten).map(conflict).collect())
+            },
+        )
         .await
     }
 

@@ -3,6 +3,7 @@
 mod find;
 mod history;
 mod lookup;
+mod overwritten;
 mod queue;
 mod reads;
 #[cfg(test)]
@@ -408,8 +409,11 @@ impl Reader<'_> {
         let mut conflicts = Vec::new();
         for change in changes {
             let found = self.view.conflicts(change).map_err(|error| tables_error(&error))?;
-            let mut wanted = found.iter().filter(|(_, stored)| match &stored.record {
-                Some(Record::Conflict(conflict)) => query.resolved || conflict.settled.is_none(),
+            let overwritten = query.overwritten.then(|| overwritten::find(self.view, change, &found));
+            let overwritten = overwritten.transpose().map_err(|error| tables_error(&error))?;
+            let mut wanted = found.iter().filter(|(id, stored)| match (&overwritten, &stored.record) {
+                (Some(overwritten), _) => overwritten.contains(id),
+                (None, Some(Record::Conflict(conflict))) => query.resolved || conflict.settled.is_none(),
                 _ => false,
             });
             if let Some(first) = wanted.next() {
@@ -419,7 +423,10 @@ impl Reader<'_> {
             }
         }
         conflicts.sort_unstable_by_key(|conflict| conflict.id);
-        Ok(v1::ConflictList { conflicts })
+        if query.overwritten {
+            conflicts.drain(..conflicts.len().saturating_sub(overwritten::LISTED_MAX));
+        }
+        Ok(v1::ConflictList { conflicts, overwritten: query.overwritten })
     }
 
     fn conflict(&self, id: RecordId) -> Result<v1::Conflict, ApiError> {

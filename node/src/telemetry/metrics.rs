@@ -199,9 +199,9 @@ impl Metrics {
         answers(level, result).increment(1);
     }
 
-    /// Counts a conflict that was recorded.
+    /// Counts a recorded conflict, unless it only records an overwritten edit.
     pub(crate) fn count_conflict(conflict: &Conflict) {
-        conflicts(conflict.class, conflict.settled.is_some()).increment(1);
+        conflicts(conflict.class, conflict.settled.is_some()).increment((!conflict.is_overwrite()).into());
     }
 
     /// Notes how long an edit of a file took.

@@ -13,7 +13,7 @@ use zyflow_machine::id::{RecordId, RequestId, Revision};
 use zyflow_spec::{Block, Known};
 
 use super::{Flight, Intent, Record, SealError, StateSeal};
-use crate::plan::{By, SHOWN_STORED_MAX, Shown};
+use crate::reconcile::{By, STORED_VERSIONS_MAX, Version};
 use crate::text::KnownText;
 
 /// Version of the format. A change of any stored type is a new one.
@@ -49,7 +49,7 @@ struct Stored {
     path: String,
     change: Option<RecordId>,
     blocks: Vec<Block>,
-    shown: Vec<StoredText>,
+    versions: Vec<StoredText>,
     intent: Option<(RecordId, StoredText)>,
     flight: Option<StoredFlight>,
     wrote: Option<[u8; 32]>,
@@ -139,8 +139,8 @@ impl<'a> Interner<'a> {
 /// The bytes of a record.
 pub(super) fn encode(record: &Record, seal: &dyn StateSeal, context: &[u8]) -> Result<Vec<u8>, FormatError> {
     let mut interner = Interner::default();
-    let newest = record.shown.len().saturating_sub(SHOWN_STORED_MAX);
-    let shown = record.shown[newest..].iter().map(|shown| interner.text(&shown.text, shown.by)).collect();
+    let newest = record.versions.len().saturating_sub(STORED_VERSIONS_MAX);
+    let versions = record.versions[newest..].iter().map(|version| interner.text(&version.text, version.by)).collect();
     let intent = record.intent.as_ref().map(|intent| (intent.change, interner.text(&intent.text, By::Us)));
     let flight = record.flight.as_ref().map(|flight| StoredFlight {
         request: flight.request,
@@ -153,7 +153,7 @@ pub(super) fn encode(record: &Record, seal: &dyn StateSeal, context: &[u8]) -> R
         path: record.path.clone(),
         change: record.change,
         blocks: interner.blocks,
-        shown,
+        versions,
         intent,
         flight,
         wrote: record.wrote,
@@ -164,7 +164,7 @@ pub(super) fn encode(record: &Record, seal: &dyn StateSeal, context: &[u8]) -> R
 /// The record that bytes are.
 pub(super) fn decode(bytes: &[u8], seal: &dyn StateSeal, context: &[u8]) -> Result<Record, FormatError> {
     let stored: Stored = open_bytes(bytes, seal, context)?;
-    let text = |text: StoredText| -> Result<Shown, FormatError> {
+    let text = |text: StoredText| -> Result<Version, FormatError> {
         let mut blocks = Vec::with_capacity(text.entries.len());
         for (index, id) in text.entries {
             let block = usize::try_from(index).ok().and_then(|index| stored.blocks.get(index));
@@ -172,9 +172,9 @@ pub(super) fn decode(bytes: &[u8], seal: &dyn StateSeal, context: &[u8]) -> Resu
             blocks.push(Known { id, block });
         }
         let by = text.by.into();
-        Ok(Shown { text: KnownText { revision: text.revision, blocks }, by })
+        Ok(Version { text: KnownText { revision: text.revision, blocks }, by })
     };
-    let shown = stored.shown.into_iter().map(&text).collect::<Result<Vec<_>, _>>()?;
+    let versions = stored.versions.into_iter().map(&text).collect::<Result<Vec<_>, _>>()?;
     let intent = match stored.intent {
         Some((change, stored)) => Some(Intent { change, text: text(stored)?.text }),
         None => None,
@@ -187,7 +187,7 @@ pub(super) fn decode(bytes: &[u8], seal: &dyn StateSeal, context: &[u8]) -> Resu
         displaced: flight.displaced,
     });
     let mut record = Record::new(&stored.path);
-    (record.change, record.shown, record.intent) = (stored.change, shown, intent);
+    (record.change, record.versions, record.intent) = (stored.change, versions, intent);
     (record.flight, record.wrote) = (flight, stored.wrote);
     record.look_for_unread();
     Ok(record)

@@ -22,7 +22,6 @@ use super::codec::{self, FormatError};
 use super::{Record, StateSeal};
 use crate::beneath::MadeFolder;
 use crate::path::{FilePath, hash};
-use crate::sync::host::Memory;
 
 /// What a checkout is bound to: written at the first binding.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,7 +108,41 @@ const SCHEMA: &str = "PRAGMA journal_mode = WAL; PRAGMA synchronous = FULL; PRAG
     CREATE TABLE IF NOT EXISTS records (name TEXT PRIMARY KEY, record BLOB NOT NULL);
     CREATE TABLE IF NOT EXISTS folders (name TEXT PRIMARY KEY, identity TEXT NOT NULL);";
 
-impl Memory for Store {
+/// The checkout state. Each change is durable when its call returns.
+#[doc(hidden)]
+pub trait StateStore {
+    /// What the checkout is bound to, if it is.
+    fn binding(&self, project: &str) -> Result<Option<Binding>, StoreError>;
+
+    /// Stores what the checkout is bound to.
+    fn bind(&self, binding: &Binding) -> Result<(), StoreError>;
+
+    /// Which folder was synced last; `None` = that was never stored.
+    fn folder(&self) -> Option<String>;
+
+    /// Stores which folder is synced.
+    fn remember_folder(&self, folder: &str) -> io::Result<()>;
+
+    /// The records of all files.
+    fn load(&self) -> Result<Loaded, StoreError>;
+
+    /// Stores a file's record.
+    fn save(&self, path: &FilePath, record: &Record) -> Result<(), StoreError>;
+
+    /// Forgets a file.
+    fn remove(&self, path: &FilePath) -> Result<(), StoreError>;
+
+    /// The folder that was made at this path for a file, if one was.
+    fn made_folder(&self, path: &str) -> Result<Option<MadeFolder>, StoreError>;
+
+    /// Stores a folder that was made for a file.
+    fn remember_made(&self, folder: &MadeFolder) -> Result<(), StoreError>;
+
+    /// Forgets a folder that was made for a file.
+    fn forget_made(&self, path: &str) -> Result<(), StoreError>;
+}
+
+impl StateStore for Store {
     fn binding(&self, project: &str) -> Result<Option<Binding>, StoreError> {
         let file = self.dir.join(BINDING_FILE);
         let Some(bytes) = read_if_there(&file)? else { return Ok(None) };

@@ -9,8 +9,7 @@ use zyflow_spec::parse;
 
 use super::*;
 use crate::path::FilePath;
-use crate::plan::SHOWN_STORED_MAX;
-use crate::sync::host::Memory as _;
+use crate::reconcile::STORED_VERSIONS_MAX;
 use crate::testing::TestSeal;
 
 fn id(number: u64) -> RecordId {
@@ -26,8 +25,8 @@ fn text(words: &str, revision: u64) -> KnownText {
 
 fn record() -> Record {
     let mut record = Record::new("a/tasks.md");
-    record.show(id(7), text("one three", 5), By::Writer);
-    record.show(id(7), text("one three fifteen", 9), By::Us);
+    record.add_version(id(7), text("one three", 5), By::Writer);
+    record.add_version(id(7), text("one three fifteen", 9), By::Us);
     record.intent = Some(Intent { change: id(7), text: text("one", 11) });
     let insert = BlockOp::Insert {
         after: Anchor::Start,
@@ -73,11 +72,11 @@ fn a_record_comes_back_as_it_was() {
 fn versions_whose_lines_are_moved_repeated_and_ticked_come_back_as_they_were() {
     let mut record = Record::new("a/tasks.md");
     for words in ["a bb ccc dddd", "a ccc bb dddd", "a a bb bb ccc", "a ee ccc dddd", "dddd a bb"] {
-        record.show(id(7), text(words, 5), By::Us);
+        record.add_version(id(7), text(words, 5), By::Us);
     }
     let mut ticked = text("a bb ccc dddd", 6);
     ticked.blocks[2].block.content.mark = "x".to_owned();
-    record.show(id(7), ticked, By::Writer);
+    record.add_version(id(7), ticked, By::Writer);
     assert_eq!(codec_for_tests::decode(&codec_for_tests::encode(&record)), record);
 }
 
@@ -98,12 +97,12 @@ fn no_text_lies_on_the_disk_in_clear() {
 fn sixteen_versions_of_a_large_text_cost_little_more_than_one() {
     let words: String = (0..2000).map(|number| format!("task-number-{number:05} ")).collect();
     let mut record = Record::new("tasks.md");
-    record.show(id(7), text(&words, 1), By::Writer);
+    record.add_version(id(7), text(&words, 1), By::Writer);
     let one = codec_for_tests::encode(&record).len();
     for version in 0..15 {
-        record.show(id(7), text(&format!("{words} v{version}"), version + 2), By::Us);
+        record.add_version(id(7), text(&format!("{words} v{version}"), version + 2), By::Us);
     }
-    assert_eq!(record.shown.len(), SHOWN_STORED_MAX);
+    assert_eq!(record.versions.len(), STORED_VERSIONS_MAX);
     let sixteen = codec_for_tests::encode(&record).len();
     assert!(sixteen < one * 5, "{one} bytes for one, {sixteen} for sixteen");
     assert_eq!(codec_for_tests::decode(&codec_for_tests::encode(&record)), record);
@@ -147,7 +146,7 @@ fn a_record_of_the_version_before_is_read() {
     let before = with_version(&codec_for_tests::encode(&record), 2);
     assert_eq!(codec_for_tests::decode(&before), record);
     record.learn(id(7), text("one two", 12), false);
-    assert_eq!(record.shown.last().unwrap().by, By::Found);
+    assert_eq!(record.versions.last().unwrap().by, By::Found);
     assert_eq!(codec_for_tests::decode(&codec_for_tests::encode(&record)), record);
 }
 
@@ -186,7 +185,7 @@ fn records_in_files_of_their_own_are_taken_over() {
     let first = stored(&path(), &record());
     store(&dir).remove(&path()).unwrap();
     let mut newer = Record::new(second.as_str());
-    newer.show(id(7), text("one", 1), By::Writer);
+    newer.add_version(id(7), text("one", 1), By::Writer);
     let later = stored(&second, &newer);
     stored(&second, &Record::new(second.as_str()));
     stored(&third, &Record::new(third.as_str()));
@@ -229,17 +228,17 @@ fn a_folder_of_another_lineage_or_project_is_refused() {
 #[test]
 fn the_same_text_again_renews_the_newest_and_old_ones_go() {
     let mut record = Record::new("tasks.md");
-    record.show(id(7), text("one", 1), By::Writer);
-    record.show(id(7), text("one", 5), By::Us);
-    assert_eq!((record.shown.len(), record.shown[0].text.revision), (1, Revision(5)));
+    record.add_version(id(7), text("one", 1), By::Writer);
+    record.add_version(id(7), text("one", 5), By::Us);
+    assert_eq!((record.versions.len(), record.versions[0].text.revision), (1, Revision(5)));
     for version in 0..300 {
-        record.show(id(7), text(&format!("v{version}"), 6 + version), By::Us);
+        record.add_version(id(7), text(&format!("v{version}"), 6 + version), By::Us);
     }
-    assert_eq!(record.shown.len(), SHOWN_MAX);
+    assert_eq!(record.versions.len(), VERSIONS_MAX);
     let stored = codec_for_tests::decode(&codec_for_tests::encode(&record));
-    assert_eq!(stored.shown, record.shown[SHOWN_MAX - SHOWN_STORED_MAX..], "the newest survive a restart");
-    record.show(id(8), text("anew", 400), By::Us);
-    assert_eq!(record.shown.len(), 1, "texts of another change are no base");
+    assert_eq!(stored.versions, record.versions[VERSIONS_MAX - STORED_VERSIONS_MAX..], "the newest survive a restart");
+    record.add_version(id(8), text("anew", 400), By::Us);
+    assert_eq!(record.versions.len(), 1, "texts of another change are no base");
 }
 
 #[test]
@@ -247,7 +246,7 @@ fn an_intent_counts_as_shown_unless_the_file_is_as_before() {
     let check = |local: Option<&str>| {
         let mut record = record();
         let abandoned = record.settle_intent(local);
-        (record.shown.len(), abandoned.is_some(), record.intent.is_none())
+        (record.versions.len(), abandoned.is_some(), record.intent.is_none())
     };
     let before = text("one three fifteen", 9).text();
     let after = text("one", 11).text();
@@ -262,10 +261,10 @@ fn an_intent_counts_as_shown_unless_the_file_is_as_before() {
 fn an_intent_over_an_emptied_file_counts_as_shown_only_where_it_stands_there() {
     let check = |local: &str| {
         let mut record = Record::new("a/tasks.md");
-        record.show(id(7), text("", 9), By::Writer);
+        record.add_version(id(7), text("", 9), By::Writer);
         record.intent = Some(Intent { change: id(7), text: text("one three", 11) });
         record.settle_intent(Some(local));
-        record.shown.len()
+        record.versions.len()
     };
     assert_eq!(check(""), 1);
     assert_eq!(check("- [ ] three\n"), 1);

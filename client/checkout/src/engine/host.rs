@@ -11,17 +11,16 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::barrier::Party;
-use super::{Error, Seams, Wishes};
+use super::{ControlRequests, Error, Seams};
 use crate::base::Store;
 use crate::beneath::{Entry, MadeFolder, Place, Root};
 use crate::config::Config;
 use crate::git::{self, Git};
+use crate::globs::FileFilter;
 use crate::globs::Globs;
 use crate::path::FilePath;
-use crate::repo::LiveFiles;
 use crate::scan::{Found, Scanned, Stamp, Walk, look, walk};
-use crate::sync::Parts;
-use crate::sync::host::{Clock, Disk, Host};
+use crate::sync::host::{Clock, Disk, Host, Parts};
 use crate::watch::{Mode, Watcher};
 use crate::write::{Keep, Way, WriteError, Writer, Written};
 
@@ -31,8 +30,8 @@ const KEEP_OF_FIRST_RELEASE: &str = "replaced";
 /// This machine.
 pub(super) struct Here {
     root: PathBuf,
-    wishes: watch::Receiver<Wishes>,
-    only: Option<Arc<LiveFiles>>,
+    control: watch::Receiver<ControlRequests>,
+    only: Option<Arc<dyn FileFilter>>,
     seams: Seams,
 }
 
@@ -50,17 +49,17 @@ pub(super) struct Folder {
 /// The clock of this machine.
 pub(super) struct Now;
 
-/// Opens all that the rules of a checkout need.
+/// Opens a checkout's folder, state and repository.
 pub(super) fn open_parts(
     config: &Config,
     root: Root,
-    wishes: watch::Receiver<Wishes>,
-    only: Option<Arc<LiveFiles>>,
+    control: watch::Receiver<ControlRequests>,
+    only: Option<Arc<dyn FileFilter>>,
     seams: Seams,
 ) -> Result<Parts<Here>, Error> {
     let in_root = || config.root.clone();
-    let memory = Store::open(&config.state_dir, &config.lineage, config.seal.clone());
-    let memory = memory.map_err(|source| Error::Store { root: in_root(), source })?;
+    let store = Store::open(&config.state_dir, &config.lineage, config.seal.clone());
+    let store = store.map_err(|source| Error::Store { root: in_root(), source })?;
     let git = git::Place::discover(&config.root).map(|place| open_git(place, &config.root, &seams));
     // Both places are where the texts are in clear anyway: the state folder has none.
     let keep = Keep::of(&root, &config.root, git.as_ref().map(Git::dir));
@@ -70,7 +69,7 @@ pub(super) fn open_parts(
     let disk = Folder { root, keep, watcher, party: Cell::default(), seams: seams.clone() };
     // Branches and commits don't concern ignored files.
     let git = git.filter(|_| only.is_none());
-    Ok(Parts { host: Here { root: in_root(), wishes, only, seams }, disk, memory, git, clock: Now })
+    Ok(Parts { host: Here { root: in_root(), control, only, seams }, disk, store, git, clock: Now })
 }
 
 impl Here {
@@ -81,7 +80,7 @@ impl Here {
 
 impl Host for Here {
     type Disk = Folder;
-    type Memory = Store;
+    type Store = Store;
     type Git = Git;
     type Clock = Now;
 
@@ -93,12 +92,12 @@ impl Host for Here {
         self.place().map(|place| open_git(place, &self.root, &self.seams))
     }
 
-    fn only(&self) -> Option<Arc<LiveFiles>> {
+    fn only(&self) -> Option<Arc<dyn FileFilter>> {
         self.only.clone()
     }
 
     fn is_paused(&self) -> bool {
-        self.wishes.borrow().is_paused
+        self.control.borrow().is_paused
     }
 }
 

@@ -24,11 +24,11 @@ impl<C: Cluster> Checkout<C> {
     where
         F: Future<Output = Result<(), String>> + Send,
     {
-        let mut wishes = self.wishes.clone();
+        let mut control = self.control.clone();
         let mut pause = Backoff::new(PAUSE_FIRST, PAUSE_MAX);
         let mut told = String::new();
         while !shutdown.is_cancelled() {
-            wishes.mark_unchanged();
+            control.mark_unchanged();
             let begun = Instant::now();
             let reason = match may_begin().await {
                 Ok(()) => match self.run(shutdown.clone()).await {
@@ -49,7 +49,7 @@ impl<C: Cluster> Checkout<C> {
             tokio::select! {
                 () = shutdown.cancelled() => return,
                 // Whoever asks for something doesn't wait.
-                Ok(()) = wishes.changed() => {}
+                Ok(()) = control.changed() => {}
                 () = sleep(pause.next_delay()) => {}
             }
         }
@@ -62,7 +62,7 @@ impl Handle {
     /// # Errors
     /// Why that isn't so after `within`.
     pub async fn looked(&self, number: u64, within: Duration) -> Result<(), String> {
-        if self.wishes.borrow().is_paused {
+        if self.control.borrow().is_paused {
             return Err("paused by request, until `zyflow checkout resume`".to_owned());
         }
         let deadline = Instant::now() + within;

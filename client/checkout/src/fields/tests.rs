@@ -45,7 +45,7 @@ fn proposal(start: &KnownText, local: &str) -> Proposal {
     });
     let body =
         Body::Edit { change: id(99), base: START, mode: EditMode::Merge, ops: marks.collect(), conflicts: Vec::new() };
-    Proposal { body, text: Some(local.to_owned()), ids, start: None }
+    Proposal { body, text: Some(local.to_owned()), ids, base: None }
 }
 
 fn describe(op: &BlockOp) -> String {
@@ -74,7 +74,7 @@ fn describe_conflict(conflict: &NewConflict) -> String {
 
 fn check(path: &str, start: &str, local: &str, runtime: &Runtime, expected: &Expect) {
     let start = known(start);
-    let completed = complete(proposal(&start, local), Some(&start), path, runtime);
+    let completed = complete(Proposal { base: Some(start.clone()), ..proposal(&start, local) }, path, runtime);
     let Body::Edit { ops, conflicts, .. } = completed.body else { panic!("it is an edit") };
     let lines: Vec<String> = ops.iter().map(describe).chain(conflicts.iter().map(describe_conflict)).collect();
     expected.assert_eq(&lines.join("\n"));
@@ -216,8 +216,8 @@ fn a_new_change_says_everything_at_once() {
         text: block.content.text.clone(),
     });
     let body = Body::CreateChange { project: id(50), path: KIRO.to_owned(), blocks: blocks.collect(), ops: Vec::new() };
-    let created = Proposal { body, text: Some(text.to_owned()), ids: Vec::new(), start: None };
-    let Body::CreateChange { ops, .. } = complete(created, None, KIRO, &Runtime::default()).body else {
+    let created = Proposal { body, text: Some(text.to_owned()), ids: Vec::new(), base: None };
+    let Body::CreateChange { ops, .. } = complete(created, KIRO, &Runtime::default()).body else {
         panic!("it stays what it is")
     };
     let lines: Vec<String> = ops.iter().map(describe).collect();

@@ -5,13 +5,14 @@ use std::path::{Path, PathBuf};
 
 use zyflow_spec::decode;
 
-use super::ask::GitError;
+use super::ask::{Asker, GitError};
 use super::missing::{Entry, Missing, Past};
 use super::output::{self, Conversion, ObjectId, Step};
+use super::refs::Refs;
+use super::repository::{LastSeen, Others, Repository};
 use super::source::{Before, Source, is_committed_here};
-use super::{Git, Head, LOCK_OLD, LOCKS, OPERATIONS, Stash, TABLES, Trace, Traces, is_cloning};
+use super::{Head, LOCK_OLD, LOCKS, OPERATIONS, Place, Stash, TABLES, Trace, Traces, is_cloning};
 use crate::path::FilePath;
-use crate::sync::host::Repository;
 
 /// Most paths that one process is given: 512 of the longest stay below the 2 MiB that Linux allows for arguments.
 const PATHS_MAX: usize = 512;
@@ -38,19 +39,29 @@ const TEXTS_KEPT_MAX: usize = 256;
 /// away after that.
 const NOTED_BEFORE_MAX: u64 = 60;
 
-/// A file that is gone, and when it was seen last.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct LastSeen {
-    /// The file.
-    pub path: FilePath,
-    /// The commit that HEAD named then.
-    pub commit: Option<ObjectId>,
-    /// When that was, in seconds since 1970; `None` = before this run.
-    pub at: Option<u64>,
+/// The repository that holds a checkout, and what git said about it last.
+#[derive(Debug)]
+pub struct Git {
+    place: Place,
+    asker: Asker,
+    refs: Refs,
+    /// How HEAD moved, as long as the refs are what they were.
+    steps: Option<Vec<Step>>,
+    /// Which of the moves of HEAD changed a file, as long as the refs are what they were.
+    changed_by: BTreeMap<FilePath, Vec<bool>>,
+    /// Blobs by commit and path: what a commit has never changes.
+    trees: BTreeMap<ObjectId, BTreeMap<FilePath, Option<ObjectId>>>,
+    /// Where what HEAD has beyond another commit begins, for these two.
+    forks: Option<((ObjectId, ObjectId), Vec<ObjectId>)>,
+    /// Texts by commit and path, as long as the refs are what they were.
+    texts: BTreeMap<(ObjectId, FilePath), Option<String>>,
+    /// Who put the text of a file into the work tree, until git was at work again.
+    sources: BTreeMap<FilePath, Source>,
+    /// What git changes of a text on its way, until it was at work again.
+    conversions: BTreeMap<FilePath, Conversion>,
+    /// Entries of the index, as long as it is what it was.
+    index: (Option<Trace>, BTreeMap<FilePath, Option<Entry>>),
 }
-
-/// The files about which the same question will come, so that it is asked for all at once; looked for only where git has to be asked.
-pub type Others<'a> = &'a dyn Fn() -> Vec<FilePath>;
 
 impl Repository for Git {
     fn folders(&self) -> Vec<PathBuf> {
@@ -64,7 +75,7 @@ impl Repository for Git {
     }
 
     fn traces(&mut self) -> Traces {
-        self.look();
+        self.refresh();
         let index = Trace::of(&self.place.dir.join("index"));
         Traces { commit: self.refs.head.commit.clone(), index, stashes: self.refs.stashes.clone() }
     }
@@ -83,13 +94,13 @@ impl Repository for Git {
         }
         // Its lock is let go soon; where HEAD stands is asked then.
         by_file.or_else(|| {
-            self.look();
+            self.refresh();
             self.refs.operation
         })
     }
 
     fn head(&mut self) -> &Head {
-        self.look();
+        self.refresh();
         &self.refs.head
     }
 
@@ -134,7 +145,7 @@ impl Repository for Git {
     }
 
     fn source(&mut self, path: &FilePath, others: Others<'_>) -> Result<Source, GitError> {
-        self.look();
+        self.refresh();
         if let Some(error) = self.head_failure() {
             return Err(error.clone());
         }
@@ -190,7 +201,7 @@ impl Repository for Git {
     }
 
     fn text_at(&mut self, commit: &str, path: &FilePath, others: Others<'_>) -> Result<Option<String>, GitError> {
-        self.look();
+        self.refresh();
         if let Some(text) = self.texts.get(&(commit.to_owned(), path.clone())) {
             return Ok(text.clone());
         }
@@ -259,6 +270,50 @@ impl Repository for Git {
 }
 
 impl Git {
+    /// Git in the checkout at `root`, whose repository lies at `place`.
+    #[must_use]
+    pub fn new(place: Place, root: &Path) -> Self {
+        Self {
+            place,
+            asker: Asker::new(root),
+            refs: Refs::default(),
+            steps: None,
+            changed_by: BTreeMap::new(),
+            trees: BTreeMap::new(),
+            forks: None,
+            texts: BTreeMap::new(),
+            sources: BTreeMap::new(),
+            conversions: BTreeMap::new(),
+            index: (None, BTreeMap::new()),
+        }
+    }
+
+    /// Asks another program than `git`, and waits for it for so long.
+    #[cfg(test)]
+    pub(crate) fn use_program(&mut self, program: &Path, answer_max: std::time::Duration) {
+        self.asker.use_program(program, answer_max);
+    }
+
+    /// Where the repository lies.
+    #[must_use]
+    pub fn place(&self) -> &Place {
+        &self.place
+    }
+
+    /// The git folder of this work tree.
+    #[must_use]
+    pub fn dir(&self) -> &Path {
+        &self.place.dir
+    }
+
+    fn refresh(&mut self) {
+        if self.refs.refresh(&self.place, &mut self.asker) {
+            self.steps = None;
+            self.changed_by.clear();
+            self.texts.clear();
+        }
+    }
+
     /// The same for files that neither the index nor HEAD has.
     fn pasts(&mut self, files: &[&LastSeen], head: &str) -> Result<Vec<(FilePath, Missing)>, GitError> {
         let paths: Vec<FilePath> = files.iter().map(|file| file.path.clone()).collect();

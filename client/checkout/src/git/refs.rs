@@ -11,9 +11,9 @@ use std::time::{Duration, Instant};
 
 use fs_err as fs;
 
-use super::ask::GitError;
+use super::ask::{Asker, GitError};
 use super::output::ObjectId;
-use super::{Git, TABLES, Trace};
+use super::{Place, TABLES, Trace};
 
 /// How long git isn't asked again after it refused, if nothing changes: 2 s.
 const REFUSED: Duration = Duration::from_secs(2);
@@ -81,33 +81,33 @@ struct RefTraces {
     stash: [Option<Trace>; 2],
 }
 
-impl Git {
-    /// Learns where HEAD and the stashes are, if they may have moved.
-    pub(super) fn look(&mut self) {
+impl Refs {
+    /// Reads HEAD and the stashes again if they may have moved, and returns whether it did.
+    pub(super) fn refresh(&mut self, place: &Place, asker: &mut Asker) -> bool {
+        let mut has_moved = false;
         for _ in 0..LOOKS_MAX {
-            let traces = self.ref_traces();
-            let before = self.refs.looked_at.replace(traces);
-            let failure = self.refs.failure.as_ref().map(|(until, _)| *until);
+            let traces = self.ref_traces(place);
+            let before = self.looked_at.replace(traces);
+            let failure = self.failure.as_ref().map(|(until, _)| *until);
             if before == Some(traces) && failure.is_none_or(|until| Instant::now() < until) {
-                return;
+                break;
             }
-            self.steps = None;
-            self.changed_by.clear();
-            self.texts.clear();
+            has_moved = true;
             let before = before.filter(|_| failure.is_none());
             let is_stash_moved =
                 before.is_none_or(|before| (before.stash, before.tables) != (traces.stash, traces.tables));
-            self.refs.failure =
-                self.ask_refs(&traces, is_stash_moved).err().map(|error| (Instant::now() + REFUSED, error));
-            if self.refs.failure.is_some() {
-                self.refs.head.branch = self.branch_by_file();
+            self.failure =
+                self.ask_refs(asker, &traces, is_stash_moved).err().map(|error| (Instant::now() + REFUSED, error));
+            if self.failure.is_some() {
+                self.head.branch = Self::branch_by_file(place);
             }
         }
+        has_moved
     }
 
-    fn ref_traces(&self) -> RefTraces {
-        let (dir, common) = (&self.place.dir, &self.place.common);
-        let branch = match &self.refs.head.branch {
+    fn ref_traces(&self, place: &Place) -> RefTraces {
+        let (dir, common) = (&place.dir, &place.common);
+        let branch = match &self.head.branch {
             Branch::On(branch) => Trace::of(&common.join(BRANCHES).join(branch)),
             Branch::Unknown | Branch::Detached => None,
         };
@@ -120,41 +120,44 @@ impl Git {
         }
     }
 
-    fn ask_refs(&mut self, traces: &RefTraces, is_stash_moved: bool) -> Result<(), GitError> {
-        self.refs.head = self.ask_head()?;
+    fn ask_refs(&mut self, asker: &mut Asker, traces: &RefTraces, is_stash_moved: bool) -> Result<(), GitError> {
+        self.head = self.ask_head(asker)?;
         let has_tables = traces.tables.iter().any(Option::is_some);
         if has_tables {
-            self.refs.operation = self.ask_operation()?;
+            self.operation = Self::ask_operation(asker)?;
         }
         if is_stash_moved {
-            self.refs.stashes =
-                if has_tables || traces.stash.iter().any(Option::is_some) { self.ask_stashes()? } else { Vec::new() };
+            self.stashes = if has_tables || traces.stash.iter().any(Option::is_some) {
+                Self::ask_stashes(asker)?
+            } else {
+                Vec::new()
+            };
         }
         Ok(())
     }
 
-    fn ask_head(&mut self) -> Result<Head, GitError> {
-        let answer = self.asker.ask(&["rev-parse", "--show-prefix", "HEAD", "--symbolic-full-name", "HEAD"], &[])?;
+    fn ask_head(&mut self, asker: &mut Asker) -> Result<Head, GitError> {
+        let answer = asker.ask(&["rev-parse", "--show-prefix", "HEAD", "--symbolic-full-name", "HEAD"], &[])?;
         if !answer.is_refused() {
             let text = String::from_utf8_lossy(&answer.bytes).into_owned();
             let mut lines = text.lines();
             if let (Some(prefix), Some(commit), Some(name)) = (lines.next(), lines.next(), lines.next()) {
-                prefix.clone_into(&mut self.refs.prefix);
+                prefix.clone_into(&mut self.prefix);
                 return Ok(Head { branch: branch_of(name), commit: Some(commit.to_owned()) });
             }
         }
         // There is no commit yet, or git refuses to say anything.
-        let name = self.asker.ask(&["symbolic-ref", "-q", "HEAD"], &[])?.found()?;
-        let prefix = self.asker.ask(&["rev-parse", "--show-prefix"], &[])?.success()?;
-        String::from_utf8_lossy(&prefix).trim_end_matches('\n').clone_into(&mut self.refs.prefix);
+        let name = asker.ask(&["symbolic-ref", "-q", "HEAD"], &[])?.found()?;
+        let prefix = asker.ask(&["rev-parse", "--show-prefix"], &[])?.success()?;
+        String::from_utf8_lossy(&prefix).trim_end_matches('\n').clone_into(&mut self.prefix);
         let branch = name.map_or(Branch::Detached, |name| branch_of(String::from_utf8_lossy(&name).trim_end()));
         Ok(Head { branch, commit: None })
     }
 
     /// With reftable, what a cherry-pick and a revert leave behind while they stand are refs and no files.
-    fn ask_operation(&mut self) -> Result<Option<&'static str>, GitError> {
+    fn ask_operation(asker: &mut Asker) -> Result<Option<&'static str>, GitError> {
         let input = b"CHERRY_PICK_HEAD\nREVERT_HEAD\n";
-        let answer = self.asker.ask(&["cat-file", "--batch-check=%(objectname)"], input)?.success()?;
+        let answer = asker.ask(&["cat-file", "--batch-check=%(objectname)"], input)?.success()?;
         let text = String::from_utf8_lossy(&answer);
         let mut under_way = text.lines().map(|line| !line.ends_with(" missing"));
         let (is_picking, is_reverting) = (under_way.next() == Some(true), under_way.next() == Some(true));
@@ -165,8 +168,8 @@ impl Git {
         })
     }
 
-    fn ask_stashes(&mut self) -> Result<Vec<Stash>, GitError> {
-        let answer = self.asker.ask(&["stash", "list", "-n", "32", "--format=%H%x09%ct%x09%P"], &[])?.success()?;
+    fn ask_stashes(asker: &mut Asker) -> Result<Vec<Stash>, GitError> {
+        let answer = asker.ask(&["stash", "list", "-n", "32", "--format=%H%x09%ct%x09%P"], &[])?.success()?;
         let stash = |line: &str| {
             let mut parts = line.split('\t');
             let (commit, at, parents) = (parts.next()?, parts.next()?.parse().ok()?, parts.next()?);
@@ -177,8 +180,8 @@ impl Git {
 
     /// The branch as `HEAD` names it, where git says nothing: a checkout whose repository belongs to another user goes on with all that
     /// needs no answer.
-    fn branch_by_file(&self) -> Branch {
-        let Ok(text) = fs::read_to_string(self.place.dir.join("HEAD")) else { return Branch::Unknown };
+    fn branch_by_file(place: &Place) -> Branch {
+        let Ok(text) = fs::read_to_string(place.dir.join("HEAD")) else { return Branch::Unknown };
         match text.trim().strip_prefix("ref:").map(str::trim) {
             // A power cut may have emptied it.
             None if text.trim_matches(['\0', '\n']).is_empty() => Branch::Unknown,

@@ -14,7 +14,7 @@ use zyflow_api::v1::git_request::Operation;
 use super::copies::{Copies, or_absent};
 use super::{COPIES, Error, Link, Marker, Result, Session};
 use crate::beneath::{Place, Root};
-use crate::sync::Wishes;
+use crate::control::ControlRequests;
 use crate::watch::Mode;
 use crate::{CheckoutStatus, Cluster, ClusterError, Config, Offline, Touched, WritePolicy};
 use ignored::Ignored;
@@ -54,7 +54,7 @@ impl<C: Cluster> Link for Connection<C> {
 pub(crate) struct Driver<C> {
     config: Config,
     cluster: Arc<C>,
-    wishes: watch::Receiver<Wishes>,
+    control: watch::Receiver<ControlRequests>,
     published: watch::Sender<CheckoutStatus>,
     status: CheckoutStatus,
     /// `None` until the repository and the project could be read.
@@ -68,7 +68,7 @@ impl<C: Cluster> Driver<C> {
     pub(crate) fn new(
         config: Config,
         cluster: Arc<C>,
-        wishes: watch::Receiver<Wishes>,
+        control: watch::Receiver<ControlRequests>,
         published: watch::Sender<CheckoutStatus>,
     ) -> Self {
         let status = CheckoutStatus {
@@ -81,7 +81,7 @@ impl<C: Cluster> Driver<C> {
         Self {
             config,
             cluster,
-            wishes,
+            control,
             published,
             status,
             passes: None,
@@ -115,16 +115,16 @@ impl<C: Cluster> Driver<C> {
 
     /// Runs a pass and publishes the status. Returns whether hints can be relied on for the next one.
     async fn step(&mut self, is_poll: bool) -> bool {
-        let wishes = *self.wishes.borrow_and_update();
-        let result = if wishes.is_paused {
+        let control = *self.control.borrow_and_update();
+        let result = if control.is_paused {
             Err(Error::Waiting("paused by request".to_owned()))
         } else {
-            self.pass(wishes, is_poll).await
+            self.pass(control, is_poll).await
         };
         let since = self.status.offline.take().map_or_else(SystemTime::now, |offline| offline.since);
-        (self.status.asked, self.status.paused) = (wishes.rescans, None);
+        (self.status.asked, self.status.paused) = (control.rescans, None);
         match &result {
-            Ok(_) => (self.status.rescans, self.status.is_ready) = (wishes.rescans, true),
+            Ok(_) => (self.status.rescans, self.status.is_ready) = (control.rescans, true),
             Err(Error::Cluster(ClusterError::Unavailable(reason))) => {
                 self.status.offline = Some(Offline { since, reason: reason.clone() });
             }
@@ -134,7 +134,7 @@ impl<C: Cluster> Driver<C> {
         result.unwrap_or(false)
     }
 
-    async fn pass(&mut self, wishes: Wishes, is_poll: bool) -> Result<bool> {
+    async fn pass(&mut self, control: ControlRequests, is_poll: bool) -> Result<bool> {
         let (id, project) = self
             .cluster
             .project(&self.config.project)?
@@ -150,14 +150,14 @@ impl<C: Cluster> Driver<C> {
                 slot.insert(Passes::new(Session::open(link, marker, state)?))
             }
         };
-        let (forgotten, is_asked) = (self.cluster.forgetting().0, wishes.rescans != self.status.rescans);
+        let (forgotten, is_asked) = (self.cluster.forgetting().0, control.rescans != self.status.rescans);
         if is_asked || self.rescan_at <= Instant::now() || forgotten != self.status.forgotten {
             (self.copies, self.rescan_at) = (Copies::default(), Instant::now() + RESCAN);
             passes.watches.invalidate();
         }
         let applied = *self.cluster.applied().borrow();
         passes.run(is_poll || is_asked).await?;
-        self.ignored.update(passes, &self.config, &self.cluster, &self.wishes).await;
+        self.ignored.update(passes, &self.config, &self.cluster, &self.control).await;
         (self.status.files, self.status.notes) = passes.status();
         if (is_poll || is_asked) && self.config.policy != WritePolicy::Off {
             self.status.remembers = self
@@ -199,7 +199,7 @@ impl<C: Cluster> Driver<C> {
             };
             tokio::select! {
                 biased;
-                Ok(()) = self.wishes.changed() => return,
+                Ok(()) = self.control.changed() => return,
                 quiet = hint => {
                     let latest = *first_hint.get_or_insert_with(Instant::now) + DELAY_MAX;
                     quiet_at = Some(latest.min(Instant::now() + quiet));

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use ignore::gitignore::{Gitignore, GitignoreBuilder};
 
 use super::Plumbing;
+use crate::globs::FileFilter;
 
 /// Compiled `.gitignore` files.
 #[derive(Clone, Debug, Default)]
@@ -44,20 +45,20 @@ impl Ignores {
 
 /// Restricts the live engine to the files that the trunk ignores.
 #[derive(Debug)]
-pub(crate) struct LiveFiles {
+pub struct LiveFiles {
     pub(super) ignores: Ignores,
     /// Files that the trunk has although it ignores them.
     pub(super) tracked: BTreeSet<String>,
     pub(super) git: Plumbing,
 }
 
-impl LiveFiles {
-    pub(crate) fn contains(&self, path: &str) -> bool {
+impl FileFilter for LiveFiles {
+    fn contains(&self, path: &str) -> bool {
         self.ignores.contains(path) && !self.tracked.contains(path)
     }
 
     /// The current branch may have other rules than the trunk.
-    pub(crate) fn check_write(&self, path: &str) -> Result<(), String> {
+    fn check_write(&self, path: &str) -> Result<(), String> {
         let ignored = self.git.ignored([path]).map_err(|error| error.to_string())?;
         if ignored.is_empty() {
             Err("the trunk ignores it but this branch doesn't, so it is not written".to_owned())

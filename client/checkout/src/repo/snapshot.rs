@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use super::{Marker, Plumbing, Result};
+use crate::git::Repository as _;
 use crate::git::{Git, Place};
-use crate::sync::host::Repository as _;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Snapshot {

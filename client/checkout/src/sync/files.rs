@@ -1,205 +1,187 @@
-//! The files of a checkout by their paths, and marks that find those which the loop asks for: one among ten thousand costs no more than one
-//! among ten.
+//! The files of a checkout, with an index, so that an event costs the same among ten files and ten thousand.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeBounds;
+use std::time::SystemTime;
 
 use tokio::time::Instant;
-use zyflow_machine::id::{RecordId, RequestId, Revision, SessionId};
+use zyflow_machine::id::{RequestId, Revision};
 use zyflow_machine::order_key::fold;
 
 use super::file::File;
 use crate::path::FilePath;
+use crate::status::FileState;
 
-/// What files are found by.
+/// A key of the index.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Mark {
-    /// It is looked at then.
+pub(super) enum Tag {
     Due(Instant),
-    /// It waits for this revision.
     Behind(Revision),
-    /// Its command isn't answered yet.
-    Asked(RequestId),
-    /// Nobody has looked at it yet.
+    /// The outcome of its command is unknown.
+    Pending(RequestId),
+    Unread,
+    Missing,
+    /// It exists, and is about to be synced for the first time.
     New,
-    /// It doesn't stand there.
-    Gone,
-    /// It changed while git was at work.
-    Touched,
-    /// Git may have put it there, and it isn't in agreement yet.
+    /// It has been synced before, and had an event at this time.
+    Saved(Instant),
+    /// It changed while git ran.
+    TouchedByGit,
+    /// Git may have written or removed it, and it is not in sync yet.
     Pulled,
 }
 
-struct Entry {
-    file: File,
-    marks: Vec<Mark>,
-    /// Its marks may be out of date.
-    is_changed: bool,
+fn tags(file: &File) -> [Option<Tag>; 9] {
+    let (status, due) = (file.progress.status(), file.progress.due());
+    let is_touched = file.unsynced.git.as_ref().is_some_and(|git| git.is_touched);
+    let is_active = matches!(status, FileState::Unknown | FileState::Syncing | FileState::Unsynced(_));
+    let is_pulled = (is_active && file.unsynced.git.is_some())
+        || (file.progress.is_synced() && is_touched && due.is_some())
+        || *status == FileState::DeletionPending;
+    [
+        due.map(Tag::Due),
+        file.progress.awaited_revision().map(Tag::Behind),
+        file.record.flight.as_ref().map(|flight| Tag::Pending(flight.request)),
+        (*status == FileState::Unknown).then_some(Tag::Unread),
+        (!file.is_present).then_some(Tag::Missing),
+        (file.is_present && is_active && file.record.base().is_none()).then_some(Tag::New),
+        file.record.base().and(file.unsynced.first_event).map(Tag::Saved),
+        is_touched.then_some(Tag::TouchedByGit),
+        is_pulled.then_some(Tag::Pulled),
+    ]
 }
 
-/// All files of a checkout.
 #[derive(Default)]
 pub(super) struct Files {
-    entries: BTreeMap<FilePath, Entry>,
-    marked: BTreeMap<Mark, BTreeSet<FilePath>>,
-    changed: Vec<FilePath>,
-    /// Where the folder ignores letter case: each path by what is left of it without.
-    spelled: Option<BTreeMap<String, FilePath>>,
+    /// `None` while the file is lent out by [`Files::lend`].
+    entries: BTreeMap<FilePath, Option<Box<File>>>,
+    index: BTreeMap<Tag, BTreeSet<FilePath>>,
+    /// If the folder ignores letter case: the paths by their folded form.
+    folded: Option<BTreeMap<String, FilePath>>,
 }
 
 impl Files {
-    /// The folder ignores letter case: a file is known by one path, however others write it.
-    pub(super) fn ignore_case(&mut self) {
-        self.spelled = Some(self.entries.keys().map(|path| (fold(path.as_str()), path.clone())).collect());
+    pub(super) fn new(ignores_case: bool) -> Self {
+        Self { folded: ignores_case.then(BTreeMap::new), ..Self::default() }
     }
 
-    /// Whether the folder ignores letter case.
     pub(super) fn ignores_case(&self) -> bool {
-        self.spelled.is_some()
+        self.folded.is_some()
     }
 
-    /// The path by which the file is known that `path` leads to.
+    /// The spelling of `path` that its file is known by.
     pub(super) fn known_as(&self, path: &FilePath) -> FilePath {
-        let known = self.spelled.as_ref().and_then(|spelled| spelled.get(&fold(path.as_str())));
-        known.unwrap_or(path).clone()
+        self.folded.as_ref().and_then(|folded| folded.get(&fold(path.as_str()))).unwrap_or(path).clone()
     }
 
     pub(super) fn get(&self, path: &FilePath) -> Option<&File> {
-        self.entries.get(path).map(|entry| &entry.file)
+        self.entries.get(path)?.as_deref()
     }
 
-    pub(super) fn get_mut(&mut self, path: &FilePath) -> Option<&mut File> {
-        let entry = self.entries.get_mut(path)?;
-        if !std::mem::replace(&mut entry.is_changed, true) {
-            self.changed.push(path.clone());
-        }
-        Some(&mut entry.file)
+    pub(super) fn named(&self, path: &str) -> Option<&File> {
+        self.get(&FilePath::parse(path).ok()?)
     }
 
-    /// The file at `path`, made if need be.
-    pub(super) fn get_or_make(&mut self, path: &FilePath, make: impl FnOnce() -> File) -> &mut File {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &File> {
+        self.entries.values().filter_map(Option::as_deref)
+    }
+
+    pub(super) fn paths(&self, filter: impl Fn(&File) -> bool) -> Vec<FilePath> {
+        self.iter().filter(|file| filter(file)).map(|file| file.path.clone()).collect()
+    }
+
+    /// Adds a file, unless it is known.
+    pub(super) fn add(&mut self, path: &FilePath, now: Instant) {
         if !self.entries.contains_key(path) {
-            let entry = Entry { file: make(), marks: Vec::new(), is_changed: false };
-            self.entries.insert(path.clone(), entry);
-            if let Some(spelled) = &mut self.spelled {
-                spelled.entry(fold(path.as_str())).or_insert_with(|| path.clone());
+            let file = Box::new(File::new(path.clone(), now));
+            self.reindex(&Default::default(), &file);
+            self.entries.insert(path.clone(), Some(file));
+            if let Some(folded) = &mut self.folded {
+                folded.entry(fold(path.as_str())).or_insert_with(|| path.clone());
             }
         }
-        self.get_mut(path).expect("invariant: it was put there")
     }
 
-    pub(super) fn contains(&self, path: &FilePath) -> bool {
-        self.entries.contains_key(path)
+    /// Calls `change` with one file and all the others.
+    pub(super) fn lend<T>(&mut self, path: &FilePath, change: impl FnOnce(&mut File, &mut Self) -> T) -> Option<T> {
+        let mut file = self.entries.get_mut(path)?.take()?;
+        let before = tags(&file);
+        let result = change(&mut file, self);
+        self.reindex(&before, &file);
+        *self.entries.get_mut(path)? = Some(file);
+        Some(result)
     }
 
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&FilePath, &File)> {
-        self.entries.iter().map(|(path, entry)| (path, &entry.file))
+    pub(super) fn update(&mut self, path: &FilePath, change: impl FnOnce(&mut File)) {
+        self.lend(path, |file, _| change(file));
     }
 
-    pub(super) fn paths(&self) -> Vec<FilePath> {
-        self.entries.keys().cloned().collect()
+    pub(super) fn schedule(&mut self, path: &FilePath, at: Instant) {
+        self.update(path, |file| file.progress.schedule(at));
     }
 
-    /// Those below a folder; all for the root.
+    pub(super) fn date_statuses(&mut self, time: SystemTime) {
+        self.entries.values_mut().flatten().for_each(|file| file.date_status(time));
+    }
+
+    /// The files below a folder; all files for the root.
     pub(super) fn below(&self, folder: &str) -> Vec<FilePath> {
-        let folder = if self.ignores_case() { &fold(folder) } else { folder };
-        let is_below = |path: &&FilePath| {
-            let path = if self.ignores_case() { &fold(path.as_str()) } else { path.as_str() };
-            path.strip_prefix(folder).is_some_and(|rest| rest.starts_with('/'))
-        };
-        self.entries.keys().filter(|path| folder.is_empty() || is_below(path)).cloned().collect()
-    }
-
-    /// Whether there is any below a folder, without going through all of them.
-    pub(super) fn is_any_below(&self, folder: &FilePath) -> bool {
-        let start = format!("{}/", folder.as_str());
-        if let Some(spelled) = &self.spelled {
-            let start = fold(&start);
-            return spelled.range(start.clone()..).next().is_some_and(|(path, _)| path.starts_with(&start));
+        let Ok(first) = FilePath::parse(folder) else { return self.paths(|_| folder.is_empty()) };
+        let prefix = format!("{folder}/");
+        if let Some(folded) = &self.folded {
+            let prefix = fold(&prefix);
+            return folded
+                .range(prefix.clone()..)
+                .take_while(|(key, _)| key.starts_with(&prefix))
+                .map(|(_, path)| path.clone())
+                .collect();
         }
-        let alike = self.entries.range(folder..).map(|(path, _)| path.as_str());
-        alike.take_while(|path| path.starts_with(folder.as_str())).any(|path| path.starts_with(&start))
+        let alike =
+            self.entries.range(first..).map(|(path, _)| path).take_while(|path| path.as_str().starts_with(folder));
+        alike.filter(|path| path.as_str().starts_with(&prefix)).cloned().collect()
     }
 
-    /// Those with this mark, as they stand now.
-    pub(super) fn marked(&self, mark: Mark) -> impl Iterator<Item = (&FilePath, &File)> {
-        let known = self.marked.get(&mark).into_iter().flatten();
-        let known = known.filter_map(|path| self.entries.get_key_value(path)).filter(|(_, entry)| !entry.is_changed);
-        let changed = self.changed.iter().filter_map(|path| self.entries.get_key_value(path));
-        let changed = changed.filter(move |(_, entry)| entry.file.has(mark));
-        known.chain(changed).map(|(path, entry)| (path, &entry.file))
+    /// The files with these tags, in the order of the tags.
+    pub(super) fn tagged(&self, tags: impl RangeBounds<Tag>) -> impl Iterator<Item = &File> {
+        self.index.range(tags).flat_map(|(_, paths)| paths).filter_map(|path| self.get(path))
     }
 
-    /// Whether any has this mark.
-    pub(super) fn is_any(&self, mark: Mark) -> bool {
-        self.marked(mark).next().is_some()
+    pub(super) fn tagged_paths(&self, tags: impl RangeBounds<Tag>) -> Vec<FilePath> {
+        self.index.range(tags).flat_map(|(_, paths)| paths).cloned().collect()
     }
 
-    /// The paths with a mark of these, in the order of the marks.
-    pub(super) fn within(&mut self, marks: impl RangeBounds<Mark>) -> Vec<FilePath> {
-        self.settle();
-        self.marked.range(marks).flat_map(|(_, paths)| paths).cloned().collect()
+    pub(super) fn first_tag(&self, tags: impl RangeBounds<Tag>) -> Option<Tag> {
+        self.index.range(tags).next().map(|(tag, _)| *tag)
     }
 
-    /// When the next one is due.
-    pub(super) fn next_due(&mut self) -> Option<Instant> {
-        self.settle();
-        self.marked.keys().next().and_then(|mark| if let Mark::Due(at) = mark { Some(*at) } else { None })
+    pub(super) fn has(&self, tag: Tag) -> bool {
+        self.index.contains_key(&tag)
     }
 
-    /// Whether any waits for a revision.
-    pub(super) fn is_any_behind(&mut self) -> bool {
-        self.settle();
-        self.marked.range(Mark::Behind(Revision(0))..=Mark::Behind(Revision(u64::MAX))).next().is_some()
+    /// Lists files on demand, so that one git process can answer for all of them.
+    pub(super) fn batch(&self, tag: Tag) -> impl Fn() -> Vec<FilePath> {
+        move || self.tagged_paths(tag..=tag)
     }
 
-    /// Whether any command isn't answered yet.
-    pub(super) fn is_any_asked(&mut self) -> bool {
-        self.settle();
-        let first = RequestId { session: SessionId(RecordId::ROOT.0), seq: 0 };
-        self.marked.range(Mark::Asked(first)..Mark::New).next().is_some()
+    pub(super) fn next_due(&self) -> Option<Instant> {
+        if let Some(Tag::Due(at)) = self.first_tag(..) { Some(at) } else { None }
     }
 
-    /// The oldest command of this session that isn't answered yet.
-    pub(super) fn oldest_asked(&mut self, session: SessionId) -> Option<u64> {
-        self.settle();
-        let (mark, _) = self.marked.range(Mark::Asked(RequestId { session, seq: 0 })..).next()?;
-        let Mark::Asked(request) = mark else { return None };
-        (request.session == session).then_some(request.seq)
+    pub(super) fn is_any_behind(&self) -> bool {
+        self.first_tag(Tag::Behind(Revision(0))..=Tag::Behind(Revision(u64::MAX))).is_some()
     }
 
-    /// Brings the marks up to date, and since when files aren't in agreement.
-    pub(super) fn settle(&mut self) {
-        for path in std::mem::take(&mut self.changed) {
-            let Some(entry) = self.entries.get_mut(&path) else { continue };
-            entry.is_changed = false;
-            entry.file.note_time();
-            let marks = entry.file.marks();
-            if marks == entry.marks {
-                continue;
+    fn reindex(&mut self, before: &[Option<Tag>; 9], file: &File) {
+        for (old, new) in before.iter().zip(tags(file)).filter(|(old, new)| *old != new) {
+            if let Some(old) = old
+                && self.index.get_mut(old).is_some_and(|paths| paths.remove(&file.path) && paths.is_empty())
+            {
+                self.index.remove(old);
             }
-            for mark in std::mem::replace(&mut entry.marks, marks) {
-                if let Some(paths) = self.marked.get_mut(&mark) {
-                    paths.remove(&path);
-                    if paths.is_empty() {
-                        self.marked.remove(&mark);
-                    }
-                }
-            }
-            for mark in &entry.marks {
-                self.marked.entry(*mark).or_default().insert(path.clone());
+            if let Some(new) = new {
+                self.index.entry(new).or_default().insert(file.path.clone());
             }
         }
-    }
-}
-
-impl FromIterator<(FilePath, File)> for Files {
-    fn from_iter<T: IntoIterator<Item = (FilePath, File)>>(files: T) -> Self {
-        let mut all = Self::default();
-        for (path, file) in files {
-            all.get_or_make(&path, || file);
-        }
-        all
     }
 }
 
@@ -208,27 +190,22 @@ mod tests {
     use std::time::Duration;
 
     use super::*;
-    use crate::base::Record;
 
     #[test]
-    fn a_file_is_found_by_what_it_is_now() {
-        let now = Instant::now();
-        let path = |name: &str| FilePath::parse(name).expect("invariant: a plain path");
-        let [one, two] = ["a/one.md", "two.md"].map(path);
-        let make = |path: &FilePath| (path.clone(), File::new(Record::new(path.as_str()), now));
-        let mut files: Files = [make(&one), make(&two)].into_iter().collect();
-        assert_eq!(files.within(..=Mark::Due(now)), [one.clone(), two.clone()]);
-        assert_eq!(files.marked(Mark::Gone).count(), 2);
+    fn the_index_follows_every_update() {
+        let (now, mut files) = (Instant::now(), Files::default());
+        let [one, two] = ["a/one.md", "a-two.md"].map(|name| FilePath::parse(name).unwrap());
+        files.add(&one, now);
+        files.add(&two, now);
+        assert_eq!(files.tagged_paths(..=Tag::Due(now)).len(), 2);
+        assert_eq!(files.batch(Tag::Missing)().len(), 2);
 
         let later = now + Duration::from_secs(1);
-        let file = files.get_mut(&one).expect("it is there");
-        *file = File::new(Record::new(one.as_str()), later);
-        file.is_there = true;
-        assert!(files.marked(Mark::Gone).map(|(path, _)| path).eq([&two]));
+        files.update(&one, |file| *file = File { is_present: true, ..File::new(one.clone(), later) });
+        assert_eq!(files.batch(Tag::Missing)(), std::slice::from_ref(&two));
         assert_eq!(files.next_due(), Some(now));
-        assert_eq!(files.within(..=Mark::Due(now)), [two]);
-        assert_eq!(files.within(..=Mark::Due(later)).len(), 2);
-        assert!(!files.is_any_asked());
+        assert_eq!(files.tagged_paths(..=Tag::Due(now)), [two]);
+        assert_eq!(files.tagged_paths(..=Tag::Due(later)).len(), 2);
         assert_eq!(files.below("a"), [one]);
     }
 }

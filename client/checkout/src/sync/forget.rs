@@ -1,138 +1,101 @@
-//! What was forgotten isn't remembered here either, once the files have none of it.
-
-use std::borrow::Cow;
-use std::collections::BTreeSet;
-use std::time::Duration;
+//! Removes forgotten texts from the checkout state, once no file has them.
 
 use tokio::time::Instant;
-use zyflow_machine::command::Body;
 use zyflow_machine::forget::Texts;
 use zyflow_machine::id::Revision;
 
-use super::Rules;
+use super::env::Env;
 use super::file::File;
-use super::host::{Clock as _, Disk as _, Host};
-use crate::FileState;
-use crate::base::Record;
+use super::files::Files;
+use super::host::{Clock as _, Disk, Host};
+use super::replaced::Replaced;
+use super::state::State;
+use super::wait::RECHECK;
 use crate::cluster::Cluster;
 use crate::path::FilePath;
 use crate::scan::Found;
+use crate::status::CheckoutStatus;
 
-/// How often it is looked whether files still have what is to be forgotten.
-const LOOK: Duration = Duration::from_millis(500);
-
-/// How far it is.
 #[derive(Debug, Default)]
-pub(super) struct Forgotten {
-    /// Everything by this revision.
-    pub(super) by: Revision,
-    /// All texts that were forgotten since the start. They are stored nowhere, and stand in no conflict that is recorded from here.
-    pub(super) texts: Texts,
-    /// Where the texts are unknown, no version of a file from before this revision is stored.
-    cutoff: Revision,
-    /// Files that have one of them in an older text, which stays in memory.
-    files: BTreeSet<FilePath>,
-    /// The file that had one when it was looked at last.
-    seen_in: Option<FilePath>,
-    /// When it is looked at again; `None` = there is nothing to forget.
-    pub(super) next: Option<Instant>,
-    /// What is waited for.
-    pub(super) waits_for: Option<String>,
+pub(super) struct Forgetting {
+    done: Revision,
+    due: Option<Instant>,
+    obstacle: Option<String>,
+    /// The file that had a text last time. It is checked first.
+    suspect: Option<FilePath>,
 }
 
-impl Forgotten {
-    /// A command without them, where its texts are older ones: a conflict names what a line was before.
-    pub(super) fn taken_out_of(&self, mut body: Body) -> Body {
-        if let Body::Edit { conflicts, .. } = &mut body
-            && !self.texts.all().is_empty()
-        {
-            for conflict in conflicts {
-                self.texts.clean_new_conflict(conflict);
-            }
-        }
-        body
+impl Forgetting {
+    pub(super) fn due(&self) -> Option<Instant> {
+        self.due
     }
 
-    /// What may be stored of a file.
-    pub(super) fn storable<'r>(&self, path: &FilePath, record: &'r Record) -> Cow<'r, Record> {
-        if self.files.contains(path) && !self.texts.all().is_empty() {
-            record.without(&self.texts)
-        } else {
-            record.since(self.cutoff)
-        }
+    pub(super) fn report(&self, status: &mut CheckoutStatus) {
+        (status.forgotten, status.remembers) = (self.done, self.obstacle.clone());
     }
-}
 
-impl<C: Cluster, H: Host> Rules<C, H> {
-    pub(super) fn forget_texts(&mut self, now: Instant) {
-        let (by, texts) = self.cluster.forgetting();
-        if by <= self.forgotten.by {
-            (self.forgotten.next, self.forgotten.waits_for) = (None, None);
+    /// `checked` is the revision up to which files have been scheduled.
+    pub(super) fn run<H: Host>(
+        &mut self,
+        env: &Env<impl Cluster, H>,
+        state: &mut State<H::Store>,
+        files: &mut Files,
+        replaced: &Replaced,
+        checked: Revision,
+        now: Instant,
+    ) {
+        let (revision, texts) = env.cluster.forgetting();
+        if revision <= self.done {
+            (self.due, self.obstacle) = (None, None);
             return;
         }
-        if self.forgotten.next.is_some_and(|next| now < next) {
+        if self.due.is_some_and(|due| now < due) {
             return;
         }
-        if !self.cluster.knows_forgotten_texts() {
-            return self.forget_versions(by, now);
-        }
-        self.forgotten.texts = Texts::new(self.forgotten.texts.all().iter().chain(texts.all()).cloned());
-        self.forgotten.waits_for = self.having(&texts);
-        if self.forgotten.waits_for.is_none() && self.store_without(now) {
-            (self.forgotten.by, self.forgotten.next) = (by, None);
-        } else {
-            // From its end on: to look at many files takes its time.
-            self.forgotten.next = Some(self.clock.now() + LOOK);
-        }
-    }
-
-    /// Drops every stored version from before a `forget`, and waits until each file has the cluster's text.
-    fn forget_versions(&mut self, by: Revision, now: Instant) {
-        if std::mem::replace(&mut self.forgotten.cutoff, by) != by {
-            for path in self.files.paths() {
-                if self.files.get(&path).is_some_and(|file| matches!(file.record.since(by), Cow::Owned(_))) {
-                    self.save(&path, now);
-                }
+        let redact = |state: &mut State<H::Store>, files: &mut Files| {
+            let failed: Vec<_> =
+                files.iter().filter_map(|file| Some((file.path.clone(), state.redact(file).err()?))).collect();
+            let is_done = failed.is_empty();
+            for (path, wait) in failed {
+                files.update(&path, |file| file.advance(Err(wait), now, &env.config.timing));
             }
-        }
-        let is_behind =
-            |file: &File| file.known_up_to().is_some() && (file.state != FileState::Synced || file.due().is_some());
-        let file = self.files.iter().find(|(_, file)| is_behind(file)).map(|(path, _)| path.as_str().to_owned());
-        let replaced = || Some(self.disk.keep().join(self.kept.keys().next()?).display().to_string());
-        self.forgotten.waits_for =
-            file.or_else(replaced).map(|path| format!("{path} may still contain a forgotten text"));
-        if self.forgotten.waits_for.is_none() && self.news.looked_at >= by {
-            (self.forgotten.by, self.forgotten.next) = (by, None);
+            is_done
+        };
+        let is_done = if env.cluster.knows_forgotten_texts() {
+            state.forget_texts(&texts);
+            self.obstacle = self.find(&texts, &env.disk, files, replaced);
+            self.obstacle.is_none() && redact(state, files)
         } else {
-            self.forgotten.next = Some(self.clock.now() + LOOK * 4);
-        }
+            if state.forget_before(revision) {
+                redact(state, files);
+            }
+            self.obstacle =
+                outdated(&env.disk, files, replaced).map(|path| format!("{path} may still contain a forgotten text"));
+            self.obstacle.is_none() && checked >= revision
+        };
+        (self.done, self.due) = if is_done { (revision, None) } else { (self.done, Some(env.clock.now() + RECHECK)) };
     }
 
-    /// A file that has one of these texts still; the one that had it before is looked at first.
-    fn having(&mut self, texts: &Texts) -> Option<String> {
-        let has_it = |name: &&String| match self.disk.look_at_kept(name) {
+    fn find(&mut self, texts: &Texts, disk: &impl Disk, files: &Files, replaced: &Replaced) -> Option<String> {
+        let has_text = |name: &&str| match disk.look_at_kept(name) {
             Found::Text(found) => texts.are_in(&found.text),
             Found::Unstable | Found::Locked => true,
             Found::Absent | Found::Parked(_) => false,
         };
-        if let Some(kept) = self.kept.keys().find(has_it) {
-            return Some(format!("a replaced file has the text: {}", self.disk.keep().join(kept).display()));
+        if let Some(name) = replaced.names().find(has_text) {
+            return Some(format!("a replaced file has the text: {}", disk.keep().join(name).display()));
         }
-        let seen = self.forgotten.seen_in.take().and_then(|path| Some((path.clone(), self.files.get(&path)?)));
-        let is_about = |(_, file): &(FilePath, &File)| file.record.is_about(texts);
-        let all = self.files.iter().map(|(path, file)| (path.clone(), file));
-        let (path, _) = seen.into_iter().chain(all).find(is_about)?;
-        let reason = format!("{} has the text, or is about to change", path.as_str());
-        self.forgotten.seen_in = Some(path);
-        Some(reason)
+        let suspect = self.suspect.take().and_then(|path| files.get(&path));
+        let file = suspect.into_iter().chain(files.iter()).find(|file| file.record.is_about(texts))?;
+        self.suspect = Some(file.path.clone());
+        Some(format!("{} has the text, or is about to change", file.path))
     }
+}
 
-    /// Stores what is remembered of files whose older texts have one of them.
-    fn store_without(&mut self, now: Instant) -> bool {
-        let texts = &self.forgotten.texts;
-        let has_older = |(_, file): &(&FilePath, &File)| matches!(file.record.without(texts), Cow::Owned(_));
-        let paths: BTreeSet<FilePath> = self.files.iter().filter(has_older).map(|(path, _)| path.clone()).collect();
-        self.forgotten.files.extend(paths.iter().cloned());
-        paths.iter().all(|path| self.save(path, now))
-    }
+/// A file that may differ from the cluster's text.
+fn outdated(disk: &impl Disk, files: &Files, replaced: &Replaced) -> Option<String> {
+    let is_behind =
+        |file: &&File| file.revision().is_some() && (!file.progress.is_synced() || file.progress.due().is_some());
+    let file = files.iter().find(is_behind).map(|file| file.path.to_string());
+    file.or_else(|| Some(disk.keep().join(replaced.names().next()?).display().to_string()))
 }

@@ -12,7 +12,7 @@ use super::files::Files;
 use crate::path::FilePath;
 
 /// A change of the cluster: its path, which it is, and whether it is deleted.
-type Listed = (String, RecordId, bool);
+pub(super) type Listed = (String, RecordId, bool);
 
 /// Gives each change the path by which its file is known here. Of live ones whose paths are one here only one stays: the one that was synced before,
 /// or else the oldest. What people are to know about the others is given back.
@@ -56,8 +56,6 @@ mod tests {
     use zyflow_machine::id::EventId;
 
     use super::*;
-    use crate::base::Record;
-    use crate::sync::file::File;
 
     fn listed(path: &str, change: u64) -> Listed {
         (path.to_owned(), RecordId(EventId::from_u64(change)), false)
@@ -71,16 +69,15 @@ mod tests {
         assert_eq!(one_path_each(&mut paths, &files), [""; 0]);
         assert_eq!(paths, both(), "elsewhere they are two files");
 
-        files.ignore_case();
+        files = Files::new(true);
         let told = one_path_each(&mut paths, &files);
         assert_eq!(paths, [listed("Add-X/tasks.md", 1), listed("other.md", 3)], "the older one");
         assert!(told.len() == 1 && told[0].starts_with("add-x/tasks.md isn't synced here"), "{told:?}");
 
         // What was synced here before goes on, by the path that it has here.
         let here = FilePath::parse("ADD-X/tasks.md").expect("invariant: a plain path");
-        let mut record = Record::new(here.as_str());
-        record.change = Some(listed("", 2).1);
-        files.get_or_make(&here, || File::new(record, Instant::now()));
+        files.add(&here, Instant::now());
+        files.update(&here, |file| file.record.change = Some(listed("", 2).1));
         let mut paths = both();
         assert_eq!(one_path_each(&mut paths, &files).len(), 1);
         assert_eq!(paths, [listed("ADD-X/tasks.md", 2), listed("other.md", 3)]);

@@ -5,9 +5,8 @@ use std::collections::BTreeMap;
 use tokio::time::Instant;
 use zyflow_machine::outcome::Reject;
 
-use super::Rules;
-use super::host::Host;
-use crate::{Cluster, FilePath};
+use super::files::Files;
+use crate::path::FilePath;
 
 /// The digest of a file, or `None` for its deletion.
 type Digest = Option<[u8; 32]>;
@@ -37,13 +36,11 @@ impl Refusals {
     pub(super) fn clear(&mut self, path: &FilePath) {
         self.0.remove(path);
     }
-}
 
-impl<C: Cluster, H: Host> Rules<C, H> {
-    pub(super) fn retry_refused(&mut self, now: Instant) {
-        for (path, (_, reason)) in std::mem::take(&mut self.refusals.0) {
+    pub(super) fn retry_all(&mut self, files: &mut Files, now: Instant) {
+        for (path, (_, reason)) in std::mem::take(&mut self.0) {
             if reason.is_some() {
-                self.file(&path, now).due_now(now);
+                files.schedule(&path, now);
             }
         }
     }

@@ -152,6 +152,7 @@ impl Demo {
         let conflicts = self.cluster.client().conflicts(linearizable(), None, None, true).await?.value;
         let values = conflicts
             .into_iter()
+            .filter(|found| !found.row.record.is_overwrite())
             .flat_map(|found| [found.row.record.base, found.row.record.spec, found.row.record.runtime]);
         Ok(values.flatten().collect())
     }

@@ -10,7 +10,7 @@ use zyflow_admin::import::{File, Source};
 use zyflow_checkout::FilePath;
 use zyflow_checkout::fields::Runtime;
 use zyflow_checkout::globs::Globs;
-use zyflow_checkout::plan::Side;
+use zyflow_checkout::reconcile::Side;
 use zyflow_machine::command::{Author, Batch, Body, Command};
 use zyflow_machine::id::{ClusterTime, RecordId, Revision};
 use zyflow_machine::limits::CHANGES_PER_PROJECT_MAX;

@@ -36,7 +36,9 @@ pub(crate) fn version(version: &Version) -> Value {
 
 pub(super) fn task_version(entry: &TaskVersion) -> Value {
     let mut item = version(&entry.version);
-    item["changed"] = changed(entry.before.as_ref(), entry.version.stored.block.as_ref()).into();
+    let mut parts = vec![changed(entry.before.as_ref(), entry.version.stored.block.as_ref())];
+    parts.extend(entry.overwritten.iter().map(|id| format!("overwritten (`zyflow conflict restore {id}`)")));
+    item["changed"] = parts.join("; ").into();
     item
 }
 

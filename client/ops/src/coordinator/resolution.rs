@@ -69,7 +69,7 @@ pub struct Resolution {
 /// # Errors
 /// [`ResolutionError`]; nothing is changed then.
 pub fn resolve(change: &Change, id: RecordId, conflict: &Conflict, take: &Take) -> Result<Resolution, ResolutionError> {
-    if let Some(settled) = &conflict.settled {
+    if let Some(settled) = conflict.settled.as_ref().filter(|_| !conflict.is_overwrite()) {
         return Err(ResolutionError::Settled(settled.at.0));
     }
     let now = current(change, conflict);
@@ -84,7 +84,11 @@ pub fn resolve(change: &Change, id: RecordId, conflict: &Conflict, take: &Take) 
             (if is_spec_standing { conflict.runtime.clone() } else { conflict.spec.clone() }, Strategy::Manual)
         }
     };
-    let mut ops = if value == now { Vec::new() } else { operations(change, conflict, value.as_deref())? };
+    let mut ops = if value == now || conflict.is_about_path() {
+        Vec::new()
+    } else {
+        operations(change, conflict, value.as_deref())?
+    };
     let settlement = Settlement { strategy, by: SettledBy::User, value: value.clone() };
     ops.push(BlockOp::Resolve { conflict: id, settlement });
     Ok(Resolution { ops, value })
@@ -93,6 +97,9 @@ pub fn resolve(change: &Change, id: RecordId, conflict: &Conflict, take: &Take) 
 /// The value that stands now: of the field in the block, or of the block as a whole.
 #[must_use]
 pub fn current(change: &Change, conflict: &Conflict) -> Option<String> {
+    if conflict.is_about_path() {
+        return Some(change.path.clone());
+    }
     let at = place_of(change, conflict)?;
     let part = change.blocks.get(at)?;
     match conflict.field.as_str() {
@@ -201,7 +208,23 @@ fn restored(change: &Change, conflict: &Conflict, value: &str) -> Result<Vec<Blo
     }
     let mut ops = Vec::new();
     let known = || change.blocks.iter().map(|part| &part.block);
-    for (block, nth) in blocks.into_iter().zip(0..) {
+    // The value is a whole file if one save overwrote very many lines. Only the missing ones return.
+    let mut present = std::collections::BTreeMap::<_, Vec<_>>::new();
+    if conflict.block.is_none() && conflict.spec.is_none() && blocks.len() > 1 {
+        anchor = Anchor::Start;
+        for part in change.blocks.iter().rev() {
+            present.entry(part.block.content.text.as_str()).or_default().push(part);
+        }
+    }
+    let mut inserts = 0;
+    for block in blocks {
+        if let Some(part) = present.get_mut(block.content.text.as_str()).and_then(Vec::pop) {
+            anchor = Anchor::After(part.row.id);
+            if block.is_done() && !part.block.is_done() {
+                ops.push(BlockOp::SetMark { block: part.row.id, mark: block.content.mark, status: None });
+            }
+            continue;
+        }
         // By itself a row is no task: its table says which cell is the status.
         let row = if block.kind == BlockKind::Table { row_of_table(known(), &block.print()) } else { None };
         let block = row.unwrap_or(block);
@@ -212,7 +235,8 @@ fn restored(change: &Change, conflict: &Conflict, value: &str) -> Result<Vec<Blo
             text: block.content.text,
         };
         ops.push(BlockOp::Insert { after: anchor, block: new });
-        anchor = Anchor::AfterNew(nth);
+        anchor = Anchor::AfterNew(inserts);
+        inserts += 1;
     }
     Ok(ops)
 }

@@ -39,7 +39,7 @@ export function App({ name }) {
   const changes = useLive(ofProject('change list'), [project], onTypes('change'));
   const conflicts = useLive(ofProject('conflict list'), [project], onTypes('conflict', 'change'));
   const tasks = useTasks({ project });
-  const inbox = useInbox({ name, tasks, now });
+  const inbox = useInbox({ name, project, tasks, now });
   const shared = {
     name,
     route,

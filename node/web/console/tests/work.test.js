@@ -201,6 +201,21 @@ describe('work in the console', () => {
     );
   });
 
+  it('restores an overwritten edit from the inbox of its author', async () => {
+    const [ann] = await boards('stale', ['Wash the pots'], 'ann');
+    await cluster.untilFileHas(1, 'stale', 'pots');
+    const outdated = fs.readFileSync(cluster.file(1, 'stale'));
+    await cluster.as('ann', 'task', 'set', 'stale#1.1', '--status', 'done');
+    await cluster.untilFileHas(1, 'stale', '[x]');
+    fs.writeFileSync(cluster.file(1, 'stale'), outdated);
+    await view(ann, 'inbox');
+    await sees(ann, '[x] 1.1 Wash the pots');
+    await inspect(ann, 'overwritten');
+    await press(ann, 'Restore');
+    await sees(ann, 'None of your edits was overwritten');
+    await cluster.untilFileHas(1, 'stale', '[x]');
+  });
+
   it('names the file that is not in sync', async () => {
     const [ann] = await boards('broken', ['Patch the hose'], 'ann');
     await cluster.untilFileHas(3, 'broken', 'hose');
@@ -215,7 +230,7 @@ describe('work in the console', () => {
 
   it('lets an administrator approve a join, and give and take rights, which open pages follow', async () => {
     const admin = await browser.signIn(cluster, 'dev', { query: 'view=people' });
-    const link = (await cluster.zyflow('invite', 'dan')).then.split(' ').pop();
+    const link = (await cluster.zyflow('invite', 'dan', '--node', '2')).then.split(' ').pop();
     const joining = run(program('zyflow'), ['--profile', `${cluster.dir}/dan.toml`, 'join', link, '--wait', '2m']);
     await sees(admin, 'Check that their terminal');
     await inspect(admin, 'join');

@@ -2,8 +2,8 @@
 //! where it doesn't answer.
 
 use super::*;
+use crate::git::Repository as _;
 use crate::git::{Git, Place};
-use crate::sync::host::Repository as _;
 
 const OTHER: &str = "openspec/changes/add-y/tasks.md";
 

@@ -135,7 +135,7 @@ fn an_older_text_that_git_puts_back_waits_while_the_past_cannot_be_read() {
         let node = one();
         let (bench, running) = committed(&node, WritePolicy::Always).await;
         let mut text = TWO_TICKED.to_owned();
-        for number in 0..=crate::plan::SHOWN_STORED_MAX {
+        for number in 0..=crate::reconcile::STORED_VERSIONS_MAX {
             text.push_str(&format!("- [ ] 3.{number} line {number}\n"));
             set(&node, &text);
             bench.holds(&text).await;

@@ -9,8 +9,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::pass::Passes;
+use crate::control::ControlRequests;
 use crate::repo::{Link, LiveFiles};
-use crate::sync::Wishes;
 use crate::{Checkout, CheckoutStatus, Cluster, Config};
 
 #[derive(Default)]
@@ -33,7 +33,7 @@ impl Ignored {
         passes: &Passes<impl Link>,
         config: &Config,
         cluster: &Arc<impl Cluster>,
-        wishes: &watch::Receiver<Wishes>,
+        control: &watch::Receiver<ControlRequests>,
     ) {
         let session = &passes.session;
         if session.trunk.relation == crate::repo::trunk::Relation::Unrelated
@@ -53,7 +53,7 @@ impl Ignored {
         let only = LiveFiles { ignores: session.ignores.clone(), tracked, git: session.git.clone() };
         let config = Config { state_dir: state_dir(config), ..config.clone() };
         let (checkout, handle) = Checkout::new(config, Arc::clone(cluster));
-        let (checkout, stop) = (checkout.restricted(only, wishes.clone()), CancellationToken::new());
+        let (checkout, stop) = (checkout.restricted(only, control.clone()), CancellationToken::new());
         let guard = stop.clone().drop_guard();
         let task = tokio::spawn(async move { checkout.keep_running(stop, || std::future::ready(Ok(()))).await });
         self.engine = Some((handle.watch_status(), guard, task));

@@ -1,11 +1,11 @@
-// What the visitor should know of: comments that name them, their claims that end, and conflicts that wait.
+// What the visitor should know of: comments that name them, their claims that end, their overwritten edits, and conflicts that wait.
 
 import { html } from 'htm/preact';
 import { useEffect } from 'preact/hooks';
-import { rows } from '../api.js';
-import { onTypes, useLive, useStored } from '../hooks.js';
+import { rows, zyflow } from '../api.js';
+import { onTypes, useAction, useLive, useStored } from '../hooks.js';
 import { t, when } from '../language.js';
-import { Empty, List, Loaded, text } from '../parts.js';
+import { Empty, List, Loaded, Problem, lines, text } from '../parts.js';
 import { Link, toView } from '../route.js';
 import { isClaimed, isOpen } from '../tasks.js';
 
@@ -22,7 +22,7 @@ const WARNING_MS = 10 * 60_000;
 const mentions = (comment, name) =>
   comment.split(/[^\w@.-]/).some((word) => word.startsWith(`@${name}`) && /^\.*$/.test(word.slice(name.length + 1)));
 
-export function useInbox({ name, tasks, now }) {
+export function useInbox({ name, project, tasks, now }) {
   const [readUpTo = 0, setReadUpTo] = useStored(`${name}: inbox read up to`, localStorage);
   async function load(before) {
     const [{ horizon, revision }] = await rows('retention show');
@@ -36,18 +36,37 @@ export function useInbox({ name, tasks, now }) {
     return { revision, items: [...found.values()].filter((each) => mentions(each.detail.text, name)).reverse() };
   }
   const comments = useLive(load, [name], onTypes('commented'));
+  const ownEdits = async () => (project ? await rows('conflict overwritten', { project }) : []).filter((edit) => edit.author === name);
+  const overwritten = useLive(ownEdits, [name, project], onTypes('conflict', 'restored', 'marked', 'text-set'));
   const claims =
     tasks.data?.items.filter((task) => task.claim?.holder === name && isOpen(task) && !isClaimed(task, now + WARNING_MS)) ?? [];
   const unread = comments.data?.items.filter((each) => Date.parse(each.time) > readUpTo) ?? [];
   return {
     comments,
     claims,
-    unread: unread.length + claims.length,
+    overwritten,
+    unread: unread.length + claims.length + (overwritten.data?.length ?? 0),
     markRead: () => unread.length > 0 && setReadUpTo(Date.parse(unread[0].time)),
   };
 }
 
-export function Inbox({ inbox, conflicts, now }) {
+function Overwrite({ edit, mayWrite }) {
+  const [act, error] = useAction();
+  const buttons = html`<button onClick=${act(() => zyflow('conflict restore', {}, edit.id))}>${t('Restore')}</button> ${' '}<button
+      onClick=${act(() => zyflow('conflict resolve', { take: 'current' }, edit.id))}
+    >
+      ${t('Leave it as it is now')}
+    </button>`;
+  return html`<li>
+    ${lines(edit.line)}
+    <p class="hint">${text(edit.change)} · ${text(edit.overwritten_by)}</p>
+    ${mayWrite && buttons}
+    <${Problem} error=${error} />
+  </li>`;
+}
+
+export function Inbox({ inbox, conflicts, now, mayWrite }) {
+  const overwrite = (edit) => html`<${Overwrite} key=${edit.id} ...${{ edit, mayWrite }} />`;
   useEffect(() => void inbox.markRead(), [inbox.comments.data]);
   const mention = ({ event, project, task, author, time, detail }) =>
     html`<li key=${event}>
@@ -71,6 +90,10 @@ export function Inbox({ inbox, conflicts, now }) {
     >
     <h2>${t('Claims that end')}</h2>
     <${List} items=${inbox.claims} empty=${t('None of your claims in this project ends soon.')}>${claim}<//>
+    <h2>${t('Overwritten edits')}</h2>
+    <${Loaded} state=${inbox.overwritten}
+      >${(edits) => html`<${List} items=${edits} empty=${t('None of your edits was overwritten.')}>${overwrite}<//>`}<//
+    >
     <h2>${t('Conflicts')}</h2>
     <${Loaded} state=${conflicts}>${waiting}<//>`;
 }
