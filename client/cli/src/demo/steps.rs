@@ -12,7 +12,7 @@ use super::command::{self, Commanded};
 use super::editors::{self, Journal, journal_path};
 use super::file::everywhere;
 use super::frame::{Step, agree_on, all_hold, millis};
-use super::habits::Habit;
+use super::habits::{Habit, tokens};
 use super::script::{Demo, linearizable};
 use super::{CHANGE, EDIT_P99_MAX, MEASURED, WITHIN, latency};
 
@@ -109,7 +109,7 @@ impl Demo {
         let quiet = since.elapsed().as_secs_f64();
         let shown = self.files[0].text()?;
         ensure!(self.cluster_text().await? == shown, "the checkouts agree on a text that isn't the cluster's");
-        let account = ledger.account(&shown, &self.conflicting_texts().await?);
+        let account = ledger.account(&shown, &self.recorded_tokens(&shown).await?);
         let saves = ledger.written.len();
         let journal = path.display();
         ensure!(
@@ -148,13 +148,16 @@ impl Demo {
         Ok(document.blocks.iter().map(|row| line(&row.record)).collect())
     }
 
-    async fn conflicting_texts(&self) -> anyhow::Result<Vec<String>> {
+    /// The record of an overwritten edit accounts for a missing token, but not for a duplicate.
+    async fn recorded_tokens(&self, shown: &str) -> anyhow::Result<Vec<String>> {
         let conflicts = self.cluster.client().conflicts(linearizable(), None, None, true).await?.value;
-        let values = conflicts
-            .into_iter()
-            .filter(|found| !found.row.record.is_overwrite())
-            .flat_map(|found| [found.row.record.base, found.row.record.spec, found.row.record.runtime]);
-        Ok(values.flatten().collect())
+        let mut recorded = Vec::new();
+        for record in conflicts.iter().map(|found| &found.row.record) {
+            let named =
+                [&record.base, &record.spec, &record.runtime].into_iter().flatten().flat_map(|text| tokens(text));
+            recorded.extend(named.filter(|token| !record.is_overwrite() || !shown.contains(token)).map(str::to_owned));
+        }
+        Ok(recorded)
     }
 
     /// What the file doesn't show is as it was set, whatever was saved around it: note and progress of every task that is there.
